@@ -81,6 +81,8 @@ pub(crate) struct RunFinding {
     pub cluster: String,
     pub kind: String,
     pub detail: String,
+    /// Whether the run was resent after this difference was found.
+    pub is_resent: bool,
 }
 
 impl RunFinding {
@@ -159,6 +161,7 @@ impl From<api::Verification> for Verification {
                 cluster: finding.cluster,
                 kind: finding.kind,
                 detail: finding.detail,
+                is_resent: finding.is_resent,
             }
         });
         Self {

@@ -170,14 +170,18 @@ fn details(result: &Verification) -> Vec<String> {
         lines.push(result.detail.clone());
     }
     for finding in result.findings.iter().take(FINDINGS_SHOWN) {
+        let (is, has, repair) = match finding.is_resent {
+            true => ("was", "had", ", and has been resent"),
+            false => ("is", "has", ""),
+        };
         let problem = match finding.kind.as_str() {
-            "activity" => "has outdated activity state".to_owned(),
+            "activity" => format!("{has} outdated activity state"),
             "diverged" => "has different events".to_owned(),
-            kind => format!("is {}", kind.replace('_', " ")),
+            kind => format!("{is} {}", kind.replace('_', " ")),
         };
         let separator = if finding.detail.is_empty() { "" } else { ": " };
         lines.push(format!(
-            "{} ({}) {problem} in {}{separator}{}",
+            "{} ({}) {problem} in {}{repair}{separator}{}",
             finding.workflow_id, finding.run_id, finding.cluster, finding.detail
         ));
     }

@@ -2,7 +2,7 @@
 //! part of the admin service that is bound to a shard. A call goes to the owner of the shard; the key in
 //! the history ring is the shard's number as text, as for the history service.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cluster_membership::{Member, Membership, Role};
 use futures::future::try_join_all;
@@ -142,7 +142,8 @@ impl ReplicationClient {
         }
     }
 
-    /// The shards of every history member that answers.
+    /// The shards of every history member that answers, in order. A shard that two members report is
+    /// left out, because either report may be stale.
     pub async fn get_shard_replication_status(
         &self,
         request: GetShardReplicationStatusRequest,
@@ -163,22 +164,32 @@ impl ReplicationClient {
             all.shards.extend(answer.shards);
             all.namespaces.extend(answer.namespaces);
         }
-        all.shards.sort_by_key(|shard| shard.shard_id);
+        retain_unique(&mut all.shards);
         all
     }
 
-    /// Reads the change logs of every history member. The shards of a member that fails are left out.
-    pub async fn poll_shard_changes(&self, request: PollShardChangesRequest) -> Vec<ShardChanges> {
+    /// Reads the change logs of every history member. The shards of a member that fails, or does not
+    /// respond `within` the limit, are left out.
+    pub async fn poll_shard_changes(
+        &self,
+        request: PollShardChangesRequest,
+        within: Duration,
+    ) -> Vec<ShardChanges> {
         let responses = self
             .0
             .apply
             .call_each(request, |target, request| async move {
-                let response = match target {
-                    Target::Local(service) => service.poll_shard_changes(request).await,
-                    Target::Remote(channel) => apply(channel).poll_shard_changes(request).await,
+                let call = async {
+                    match target {
+                        Target::Local(service) => service.poll_shard_changes(request).await,
+                        Target::Remote(channel) => apply(channel).poll_shard_changes(request).await,
+                    }
                 };
                 // The caller polls often and reports missing shards itself, so no warning is logged.
-                response.or_else(|_| Ok(Response::new(PollShardChangesResponse::default())))
+                match tokio::time::timeout(within, call).await {
+                    Ok(Ok(response)) => Ok(response),
+                    _ => Ok(Response::new(PollShardChangesResponse::default())),
+                }
             });
         responses
             .await
@@ -230,6 +241,16 @@ impl ReplicationClient {
             "shard {shard} does not exist"
         )))
     }
+}
+
+/// Sorts the shards, and removes all entries of those that occur more than once.
+fn retain_unique(shards: &mut Vec<ShardStatus>) {
+    shards.sort_by_key(|shard| shard.shard_id);
+    let repeated = shards
+        .windows(2)
+        .filter(|two| two[0].shard_id == two[1].shard_id);
+    let repeated = BTreeSet::from_iter(repeated.map(|two| two[0].shard_id));
+    shards.retain(|shard| !repeated.contains(&shard.shard_id));
 }
 
 fn apply(channel: Channel) -> ReplicationApplyServiceClient {
@@ -340,4 +361,19 @@ by_named_workflow! {
     rebuild_mutable_state(RebuildMutableStateRequest) -> RebuildMutableStateResponse;
     describe_mutable_state(DescribeMutableStateRequest) -> DescribeMutableStateResponse;
     generate_last_history_replication_tasks(GenerateLastHistoryReplicationTasksRequest) -> GenerateLastHistoryReplicationTasksResponse;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shard_with_two_owners_does_not_make_up_for_one_without_any() {
+        let mut shards = Vec::from([2, 4, 1, 2].map(|shard_id| ShardStatus {
+            shard_id,
+            ..Default::default()
+        }));
+        retain_unique(&mut shards);
+        assert_eq!(Vec::from_iter(shards.iter().map(|s| s.shard_id)), [1, 4]);
+    }
 }

@@ -24,7 +24,10 @@ use proto_services::{
     },
 };
 use replication_peer::{dlq::ReplicationDlq, pause, remotes, replaced::ReplacedCopies, tally};
-use replication_verify::{compared::check_completeness, completeness::Check, lacking::lacking};
+use replication_verify::{
+    compared::check_completeness, completeness::Check, lacking::lacking,
+    progress::unacknowledged_shards,
+};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{
@@ -216,7 +219,8 @@ impl ReplicationExtensionService for Extension {
         self.0
             .tasks
             .spawn(TaskKind::Stream, "unreplicated-tail", async move {
-                for shard_id in 1..=shards.shard_count() {
+                let remote = ClusterName::new(&request.remote_cluster);
+                for shard_id in unacknowledged_shards(&shards, &remote).await {
                     let mut after_task_id = 0;
                     loop {
                         let page = ListShardUnreplicatedRequest {

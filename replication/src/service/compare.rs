@@ -2,6 +2,7 @@
 //! run, and the other reports the runs that it is missing or has a different copy of.
 
 use cluster_shard::Shard;
+use futures::future::join_all;
 use proto_ids::{ClusterName, NamespaceId, RunKey};
 use proto_replication::meridian::replication::v1::{
     ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunsRequest, ListShardRunsResponse,
@@ -76,8 +77,23 @@ impl ReplicationHost {
         })
     }
 
+    /// Serves the request, and the requests of its batch whose shards this host serves.
+    pub(super) async fn changed_runs_with_batch(
+        &self,
+        mut request: ListChangedRunsRequest,
+    ) -> Result<ListChangedRunsResponse, Status> {
+        let mut batch = std::mem::take(&mut request.batch);
+        let mut response = self.changed_runs(request).await?;
+        batch.retain(|other| self.deps.shards.serving(other.shard_id.into()).is_some());
+        let others = batch.into_iter().map(|other| async move {
+            Some((other.shard_id, self.changed_runs(other).await.ok()?))
+        });
+        response.batch = join_all(others).await.into_iter().flatten().collect();
+        Ok(response)
+    }
+
     /// The runs that changed since the caller looked last.
-    pub(super) async fn changed_runs(
+    async fn changed_runs(
         &self,
         request: ListChangedRunsRequest,
     ) -> Result<ListChangedRunsResponse, Status> {
@@ -103,6 +119,7 @@ impl ReplicationHost {
             resumed: None,
             sent_again_per_second: self.sent_again.per_second(shard.id(), &namespace_id),
             unchanged_shard_ids: self.unchanged_shards(&namespace_id, &request),
+            batch: Default::default(),
         })
     }
 

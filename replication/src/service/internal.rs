@@ -235,7 +235,7 @@ impl ReplicationApplyService for ReplicationHost {
         &self,
         request: Request<ListChangedRunsRequest>,
     ) -> Result<Response<ListChangedRunsResponse>, Status> {
-        let changed = self.changed_runs(request.into_inner()).await;
+        let changed = self.changed_runs_with_batch(request.into_inner()).await;
         changed.map(Response::new)
     }
 

@@ -18,8 +18,10 @@ use tokio::time::Instant;
 use crate::world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until};
 
 mod damaged_standby;
+mod many_shards;
 mod rescan;
 mod restarts;
+mod verdicts;
 
 const RUN: &str = "6a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
 const WORKFLOWS: [&str; 4] = ["wf-0", "wf-1", "wf-2", "wf-3"];

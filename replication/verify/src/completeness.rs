@@ -31,6 +31,7 @@ use tonic::Status;
 
 use crate::{basis::Basis, scan};
 
+mod batch;
 mod calls;
 mod delivery;
 mod key;
@@ -84,7 +85,6 @@ struct Open {
 struct Look {
     through: i64,
     runs: Vec<RunStanding>,
-    sent_again_per_second: f64,
 }
 
 /// A comparison of one namespace with one cluster, under way.

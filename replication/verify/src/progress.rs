@@ -22,15 +22,23 @@ pub async fn of_shards(shards: &ReplicationClient, cluster: &ClusterName) -> Vec
     of_polled(&poll(shards, request).await)
 }
 
+/// Returns the shards that have tasks which `cluster` has not acknowledged, or did not respond.
+pub async fn unacknowledged_shards(shards: &ReplicationClient, cluster: &ClusterName) -> Vec<i32> {
+    let all = (1..).zip(of_shards(shards, cluster).await);
+    all.filter(|(_, shard)| shard.instance_id == 0 || shard.acked_task_id < shard.end_task_id)
+        .map(|(shard_id, _)| shard_id)
+        .collect()
+}
+
 /// Polls all history hosts. Returns one entry per shard, in order. The entry of a shard that has no
 /// owner, or more than one, is empty.
 pub(crate) async fn poll(
     shards: &ReplicationClient,
     request: PollShardChangesRequest,
 ) -> Vec<ShardChanges> {
-    let polled = tokio::time::timeout(POLL_TIMEOUT, shards.poll_shard_changes(request)).await;
+    let polled = shards.poll_shard_changes(request, POLL_TIMEOUT).await;
     let mut by_shard = vec![Vec::new(); shards.shard_count() as usize];
-    for changes in polled.unwrap_or_default() {
+    for changes in polled {
         let id = changes
             .progress
             .as_ref()

@@ -209,7 +209,7 @@ impl Results {
         let recovery = self.own.recovery([namespace]).map(|r| r.description);
         let blocker = recovery.or_else(|| pause::describe(namespace, now));
         let is_blocked = blocker.is_some() || self.obstacle(stored).is_some();
-        let is_recent = age.is_some_and(|age| age <= CURRENT_WITHIN);
+        let is_recent = age.is_some_and(|age| age <= CURRENT_WITHIN) && stored.overdue_runs == 0;
         let is_rescanning = self.rescan().is_some();
         let is_outdated = predates_failover(stored, namespace);
         let is_current = is_recent && !is_blocked && !is_rescanning && !is_outdated;
@@ -351,7 +351,10 @@ impl Results {
             pass.kind() == PassKind::Requested && pass.namespaces.contains_key(id.as_str())
         });
         let to = &self.to;
-        let waiting = stored.pending.iter().filter(|run| run.kind == 0).count();
+        let waiting = match stored.overdue_runs {
+            0 => stored.pending.iter().filter(|run| run.kind == 0).count() as i64,
+            overdue => overdue,
+        };
         if let Some(obstacle) = self.obstacle(stored) {
             obstacle.to_owned()
         } else if stored.needs_backfill {
@@ -389,6 +392,7 @@ impl Results {
             cluster: if run.is_local { &self.from } else { &self.to }.to_string(),
             kind: kind_name(kind_of(run)).to_owned(),
             detail: run.detail.clone(),
+            is_resent: run.is_resent,
         }
     }
 }

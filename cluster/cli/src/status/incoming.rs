@@ -43,13 +43,18 @@ pub(super) struct UnreachableActive {
 impl Incoming {
     pub(super) fn of(peer: PeerStatus, here: &str) -> Self {
         let last_contact = LastContact::of(&peer);
+        let is_silent = peer.shards.is_empty() && peer.shard_count > 0;
         let status = GetReplicationStatusResponse {
             shards: peer.shards,
+            shard_count: peer.shard_count,
             namespaces: peer.namespaces,
             ..Default::default()
         };
         let mut rows = summary(status, &BTreeSet::new()).into_iter();
-        let progress = rows.find(|row| row.cluster == here);
+        let progress = match is_silent {
+            true => Some(Remote::unreported(here, peer.shard_count)),
+            false => rows.find(|row| row.cluster == here),
+        };
         let is_database_down = !peer.database_error.is_empty();
         let error = match (peer.error.as_str(), &progress) {
             _ if is_database_down => Some(format!(
@@ -93,6 +98,8 @@ impl Incoming {
             true => format!("  {cluster}: {error}"),
             false => format!("  {cluster} at {} is UNREACHABLE: {error}", self.address),
         }));
+        let unreported = self.progress.as_ref().and_then(Remote::unreported_line);
+        notes.extend(unreported.map(|line| format!("  {cluster}: {line}")));
         let unsent = self.progress.as_ref().and_then(|row| row.set_aside_tasks);
         if let Some(tasks) = unsent.filter(|tasks| *tasks > 0) {
             notes.push(format!(

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use cluster_runtime::terminal::counted;
 use proto_replication::meridian::replication::v1::GetReplicationStatusResponse;
 use serde::Serialize;
 
@@ -15,6 +16,8 @@ pub(super) struct Remote {
     pub cluster: String,
     shards: usize,
     connected_shards: usize,
+    /// The sender's shards that did not report, for example because their host has crashed.
+    unreported_shards: usize,
     /// Shards whose newest task is acknowledged.
     caught_up_shards: usize,
     /// None when a reader never connected or came back empty, or not all that waits was looked at.
@@ -31,6 +34,34 @@ pub(super) struct Remote {
 }
 
 impl Remote {
+    /// The row of a cluster for which none of the sender's shards reported.
+    pub(super) fn unreported(cluster: &str, shard_count: i32) -> Self {
+        let mut row = Self {
+            cluster: cluster.to_owned(),
+            ..Self::default()
+        };
+        row.add_unreported(0, shard_count);
+        row
+    }
+
+    fn add_unreported(&mut self, reported: usize, shard_count: i32) {
+        let shard_count = usize::try_from(shard_count).unwrap_or(0);
+        self.unreported_shards = shard_count.saturating_sub(reported);
+        if self.unreported_shards > 0 {
+            // A shard has several streams if the receiver has more shards.
+            let streams = self.shards.checked_div(reported).unwrap_or(0).max(1);
+            self.shards += self.unreported_shards * streams;
+            (self.lag_ms_max, self.pending_at_least) = (None, true);
+        }
+    }
+
+    pub(super) fn unreported_line(&self) -> Option<String> {
+        (self.unreported_shards > 0).then(|| {
+            let shards = counted(self.unreported_shards, "shard");
+            format!("{shards} of the sending cluster did not report; check its history hosts")
+        })
+    }
+
     /// The cells for streams, caught-up shards, lag and pending tasks.
     pub(super) fn cells(&self) -> [String; 4] {
         [
@@ -49,7 +80,7 @@ impl Remote {
 
     /// Warnings that the numbers of streams do not show.
     pub(super) fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let mut lines = Vec::from_iter(self.unreported_line());
         if self.needs_resync_shards > 0 {
             lines.push(format!(
                 "needs a resync ({} of {} shards) because it lost its database or was \
@@ -80,6 +111,15 @@ pub(super) fn summary(
     status: GetReplicationStatusResponse,
     complete: &BTreeSet<String>,
 ) -> Vec<Remote> {
+    if status.shards.is_empty() && status.shard_count > 0 {
+        let connected = status
+            .releases
+            .iter()
+            .filter(|r| r.cluster != status.cluster);
+        return connected
+            .map(|r| Remote::unreported(&r.cluster, status.shard_count))
+            .collect();
+    }
     let mut remotes: BTreeMap<String, Remote> = BTreeMap::new();
     for shard in &status.shards {
         for remote in &shard.remotes {
@@ -119,6 +159,9 @@ pub(super) fn summary(
             remote.pending_tasks += namespace.pending_tasks;
             remote.pending_at_least |= namespace.at_least;
         }
+    }
+    for remote in remotes.values_mut() {
+        remote.add_unreported(status.shards.len(), status.shard_count);
     }
     remotes.into_values().collect()
 }

@@ -1,4 +1,4 @@
-use proto_replication::meridian::replication::v1::{RemoteStatus, ShardStatus};
+use proto_replication::meridian::replication::v1::{ClusterRelease, RemoteStatus, ShardStatus};
 
 use super::*;
 
@@ -100,4 +100,34 @@ fn a_cluster_that_needs_resync_needs_a_resync_until_it_was_found_complete() {
     let text = shown_beside(remote, vec![held("orders", 0), held("bills", 0)]);
     assert!(!text.contains("needs a resync"), "{text}");
     assert!(text.contains("1/1      1/1        0 ms"), "{text}");
+}
+
+#[test]
+fn shards_that_did_not_report_are_neither_connected_nor_caught_up() {
+    let cluster = |name: &str| ClusterRelease {
+        cluster: name.into(),
+        release: None,
+    };
+    let stream = RemoteStatus {
+        cluster: "east".into(),
+        connected: true,
+        ..Default::default()
+    };
+    for (reported, streams, cell) in [(3, 1, "3/4"), (3, 2, "6/8"), (0, 1, "0/4")] {
+        let shard = ShardStatus {
+            remotes: vec![stream.clone(); streams],
+            ..Default::default()
+        };
+        let status = GetReplicationStatusResponse {
+            cluster: "west".into(),
+            releases: vec![cluster("west"), cluster("east")],
+            shard_count: 4,
+            shards: vec![shard; reported],
+            ..Default::default()
+        };
+        let rows = summary(status, &BTreeSet::new());
+        let cells = Vec::from_iter(rows.iter().map(Remote::cells));
+        assert_eq!(cells, [[cell, cell, "unknown", "at least 0"]]);
+        assert!(rows[0].lines()[0].contains("did not report"));
+    }
 }

@@ -31,6 +31,8 @@ type Clusters = (String, String);
 struct Progress {
     /// The finished fraction and the runs read, by namespace and direction.
     passes: BTreeMap<(String, Clusters), (f64, i64)>,
+    /// What each of these passes is waiting for.
+    details: BTreeMap<(String, Clusters), String>,
     bar: Option<ProgressBar>,
     last_line: Option<Instant>,
 }
@@ -119,7 +121,7 @@ impl Progress {
         let is_terminal = !inside::is_inside() && std::io::stderr().is_terminal();
         let bar = is_terminal.then(|| {
             let bar = ProgressBar::new(BAR_STEPS);
-            let template = "verifying [{bar:30}] {percent} % {elapsed} {msg}";
+            let template = "verifying [{bar:30}] {percent} % {elapsed} {wide_msg}";
             if let Ok(style) = ProgressStyle::with_template(template) {
                 bar.set_style(style.progress_chars("=> "));
             }
@@ -128,6 +130,7 @@ impl Progress {
         });
         Self {
             passes: stored.iter().map(|r| (key(r), (0.0, 0))).collect(),
+            details: BTreeMap::new(),
             bar,
             last_line: None,
         }
@@ -135,10 +138,9 @@ impl Progress {
 
     fn update(&mut self, namespace: &str, message: &VerifyProgress) {
         let clusters = (message.from_cluster.clone(), message.to_cluster.clone());
-        let pass = self
-            .passes
-            .entry((namespace.to_owned(), clusters))
-            .or_default();
+        let key = (namespace.to_owned(), clusters);
+        self.details.insert(key.clone(), message.detail.clone());
+        let pass = self.passes.entry(key).or_default();
         *pass = match &message.result {
             // A pass that failed has made no further progress.
             Some(result) if result.state() == State::Unknown => return,
@@ -154,19 +156,20 @@ impl Progress {
             *most = (*most).max(*runs);
         }
         let runs: i64 = by_namespace.values().sum();
+        let mut text = format!("{runs} runs read");
+        if let Some(((namespace, _), detail)) = self.details.iter().find(|(_, d)| !d.is_empty()) {
+            text += &format!("; {namespace}: {}", grpc_error::reword(detail));
+        }
         if let Some(bar) = &self.bar {
             bar.set_position((finished * BAR_STEPS as f64) as u64);
-            bar.set_message(format!("{runs} runs read"));
+            bar.set_message(cluster_runtime::terminal::escape(&text));
         } else if finished >= 1.0
             || self
                 .last_line
                 .is_none_or(|at| at.elapsed() >= LINE_INTERVAL)
         {
             self.last_line = Some(Instant::now());
-            tell!(
-                "verifying: {} %, {runs} runs read",
-                (finished * 100.0).floor()
-            );
+            tell!("verifying: {} %, {text}", (finished * 100.0).floor());
         }
     }
 }

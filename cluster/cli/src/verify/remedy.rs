@@ -45,8 +45,15 @@ fn of_differences(result: &Verification, active: Option<&str>) -> Vec<String> {
     // A backfill counts its runs without listing them.
     let has_unlisted = result.differing_runs > Some(result.findings.len() as i64);
     if has_unlisted || !result.findings.iter().all(RunFinding::needs_replacement) {
+        let is_handled = |finding: &RunFinding| finding.is_resent || finding.needs_replacement();
+        let advice = match !has_unlisted && result.findings.iter().all(is_handled) {
+            true => {
+                "the runs were resent; repeat `meridian verify` in a few seconds. If they still differ, resend them"
+            }
+            false => "resend the runs",
+        };
         remedies.push(format!(
-            "resend the runs with `meridian replication repair {namespace} {} {}`",
+            "{advice} with `meridian replication repair {namespace} {} {}`",
             shell_option("--from", &result.from),
             shell_option("--to", &result.to)
         ));

@@ -95,7 +95,7 @@ pub fn different(from: &str, to: &str, kind: &str, cluster: &str, id: &str) -> V
             }),
             cluster: cluster.into(),
             kind: kind.into(),
-            detail: String::new(),
+            ..Default::default()
         }],
         ..verified(from, to)
     }

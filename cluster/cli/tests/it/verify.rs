@@ -70,7 +70,10 @@ async fn each_finding_has_its_remedy() {
         findings: Vec::new(),
         ..different("west", "east", "missing", "east", "a")
     };
+    let mut resent = different("west", "east", "missing", "east", "a");
+    resent.findings[0].is_resent = true;
     for (finding, remedy) in [
+        (resent, "next: the runs were resent; repeat"),
         (backfill, "next: resend the runs"),
         (
             different("west", "east", "behind", "east", "a"),
@@ -130,6 +133,7 @@ async fn a_full_pass_never_falls_back_to_the_stored_result() {
         checked_runs: 6,
         fraction: 0.5,
         result: None,
+        detail: "waiting".into(),
     };
     let finished = VerifyProgress {
         result: Some(verified("west", "east")),
@@ -144,7 +148,11 @@ async fn a_full_pass_never_falls_back_to_the_stored_result() {
         ..Default::default()
     });
     let printed = run(&west, "verify --full --output json").await;
-    assert!(printed.text.starts_with("verifying: 25 %, 6 runs read"));
+    assert!(
+        printed
+            .text
+            .starts_with("verifying: 25 %, 6 runs read; ns-0: waiting")
+    );
     assert_eq!(printed.code, ExitCode::from(3), "{}", printed.text);
     let directions = &printed.json["verifications"];
     assert_eq!(directions[0]["from"], "east");

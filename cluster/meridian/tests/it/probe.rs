@@ -200,6 +200,8 @@ async fn each_stopped_or_frozen_service_and_database_is_named() {
 
             let process = clusters[side].nodes[index].process.as_ref().unwrap();
             process.freeze().await;
+            let first = verdict(&clusters[1 - side].address).await;
+            assert_ne!(first["state"], "ready", "{service} has just frozen");
             expect_fault(&clusters, side, service, "frozen").await;
             process.thaw().await;
             recover(&clusters).await;
@@ -288,4 +290,26 @@ async fn a_rolling_restart_never_counts_as_down() {
         seen.iter().find(|found| found["state"] == "active_down"),
         None
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_of_both_clusters_counts_the_shards_of_a_dead_history_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(mut clusters) = pair(dir.path(), &SERVICES).await else {
+        return;
+    };
+    recover(&clusters).await;
+    let row = async |cluster: &Cluster, pointer| {
+        let address = &cluster.address;
+        let command = format!("replication status --streams-only --address {address} -o json");
+        let status: Value = serde_json::from_str(&output(&command).await.1).unwrap();
+        status.pointer(pointer).cloned().unwrap_or_default()
+    };
+    let shards = row(&clusters[0], "/remotes/0/shards").await;
+    clusters[0].nodes[1].process.take().unwrap().kill().await;
+    for (cluster, pointer) in clusters.iter().zip(["/remotes/0", "/incoming/0/progress"]) {
+        let row = row(cluster, pointer).await;
+        assert_eq!(row["caught_up_shards"], 0, "{row:#}");
+        assert_eq!([&row["shards"], &row["unreported_shards"]], [&shards; 2]);
+    }
 }

@@ -124,11 +124,13 @@ impl Extension {
             if state != previous {
                 (previous, since) = (state, Instant::now());
             }
+            let result = results.of(namespace, self.wall_time());
+            update(&mut progress, state, &result);
             let limit = match state {
                 RequestState::Finished => {
                     return Ok(Verification {
                         replaced_copies: self.count_replaced(namespace).await?,
-                        ..results.of(namespace, self.wall_time())
+                        ..result
                     });
                 }
                 RequestState::Queued => QUEUED_MAX,
@@ -136,17 +138,10 @@ impl Extension {
                 RequestState::Confirming if pause::is_paused(namespace, self.wall_time()) => {
                     BLOCKED_MAX
                 }
-                RequestState::Confirming => STALLED_MAX,
-                RequestState::Running {
-                    checked_runs,
-                    fraction,
-                } => {
-                    (progress.checked_runs, progress.fraction) = (checked_runs, fraction);
-                    STALLED_MAX
-                }
+                RequestState::Confirming | RequestState::Running { .. } => STALLED_MAX,
             };
             if since.elapsed() >= limit {
-                return Ok(unfinished(results.of(namespace, self.wall_time()), state));
+                return Ok(unfinished(result, state));
             }
         }
     }
@@ -201,6 +196,28 @@ impl Extension {
     }
 }
 
+fn update(progress: &mut VerifyProgress, state: RequestState, result: &Verification) {
+    (progress.checked_runs, progress.fraction) = match state {
+        RequestState::Running {
+            checked_runs,
+            fraction,
+        } => (checked_runs, fraction),
+        RequestState::Confirming => (result.checked_runs, 0.99),
+        _ => (progress.checked_runs, progress.fraction),
+    };
+    progress.detail = match state {
+        RequestState::Queued => format!(
+            "waiting for the worker service of cluster {}",
+            result.from_cluster
+        ),
+        _ if !result.is_current => result.detail.clone(),
+        RequestState::Confirming => {
+            format!("waiting for replication to cluster {}", result.to_cluster)
+        }
+        _ => String::new(),
+    };
+}
+
 /// The result of a pass that did not finish. An earlier result must not be taken for its outcome.
 fn unfinished(mut result: Verification, state: RequestState) -> Verification {
     let reason = match state {
@@ -230,5 +247,6 @@ fn last_message(result: Verification) -> VerifyProgress {
         checked_runs: result.checked_runs,
         fraction: 1.0,
         result: Some(result),
+        detail: String::new(),
     }
 }

@@ -94,6 +94,7 @@ async fn probe_one(
     match timeout(RESPONSE_TIMEOUT, outgoing).await {
         Ok(Ok(response)) => {
             status.shards = response.shards;
+            status.shard_count = response.shard_count;
             status.namespaces = response.namespaces;
             status.database_error = response.database_error;
             status.recovery = response.recovery;

@@ -97,6 +97,7 @@ impl Extension {
             database_error,
             cluster: clusters.current_name().to_string(),
             shards: status.shards,
+            shard_count: shards.shard_count(),
             namespaces: match request.get_ref().by_namespace {
                 true => status.namespaces,
                 false => Vec::new(),

@@ -42,15 +42,12 @@ const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(60);
 impl Check {
     /// Starts a watch on every shard, and then a scan, so that no change falls between its pages.
     pub(super) async fn watch_all_shards(&mut self) -> Result<VerificationPass, ComparisonError> {
-        let (this, shard_ids) = (&*self, 1..=self.shards.shard_count());
-        let begun: Vec<(Look, bool)> = stream::iter(shard_ids.clone())
-            .map(|shard_id| this.changed_page(shard_id, 0))
-            .buffered(SHARDS_AT_ONCE)
-            .try_collect()
-            .await?;
-        for (shard_id, (look, _)) in (1..).zip(begun) {
-            self.seen.insert(shard_id, look.through);
-            self.sent_again_per_second += look.sent_again_per_second;
+        let shard_ids = 1..=self.shards.shard_count();
+        let requests = shard_ids.clone().map(|id| self.watch_request(id)).collect();
+        for (shard_id, response) in self.call_shards(requests).await? {
+            self.check_watch_kept(shard_id, &response)?;
+            self.seen.insert(shard_id, response.through);
+            self.sent_again_per_second += response.sent_again_per_second;
         }
         Ok(scan::over(shard_ids))
     }
@@ -104,7 +101,6 @@ impl Check {
         let look = Look {
             through: changed.through,
             runs: changed.runs,
-            sent_again_per_second: changed.sent_again_per_second,
         };
         Ok((look, changed.more))
     }
@@ -115,21 +111,27 @@ impl Check {
         other_shards: Vec<WatchPosition>,
     ) -> Result<ListChangedRunsResponse, ComparisonError> {
         let request = ListChangedRunsRequest {
-            shard_id,
-            namespace_id: self.peer.namespace_id.to_string(),
-            watch: self.watch.clone(),
             after,
             other_shards,
-            ..Default::default()
+            ..self.watch_request(shard_id)
         };
         let changed = self.shards.list_changed_runs(request).await;
         let changed = changed.map_err(|s| here(shard_id, &s))?;
-        if changed.began && self.seen.contains_key(&shard_id) {
+        self.check_watch_kept(shard_id, &changed)?;
+        Ok(changed)
+    }
+
+    fn check_watch_kept(
+        &self,
+        shard_id: i32,
+        response: &ListChangedRunsResponse,
+    ) -> Result<(), ComparisonError> {
+        if response.began && self.seen.contains_key(&shard_id) {
             let text =
                 format!("shard {shard_id} changed owner during the comparison; retry the command");
             return Err(ComparisonError::Interrupted(text));
         }
-        Ok(changed)
+        Ok(())
     }
 
     /// Reads the target's summary. Ignores its damaged copies of runs that this cluster does not
@@ -404,19 +406,12 @@ impl Check {
             true => self.peer.cluster.to_string(),
             false => String::new(),
         };
-        let shard_ids: Vec<i32> = self.seen.keys().copied().collect();
-        let ends = stream::iter(shard_ids).map(|shard_id| {
-            let request = ListChangedRunsRequest {
-                shard_id,
-                namespace_id: self.peer.namespace_id.to_string(),
-                watch: self.watch.clone(),
-                after: -1,
-                complete_in: complete_in.clone(),
-                ..Default::default()
-            };
-            self.shards.list_changed_runs(request)
-        });
+        let requests = Vec::from_iter(self.seen.keys().map(|id| ListChangedRunsRequest {
+            after: -1,
+            complete_in: complete_in.clone(),
+            ..self.watch_request(*id)
+        }));
         // A shard that cannot be reached forgets by itself.
-        ends.buffer_unordered(SHARDS_AT_ONCE).count().await;
+        let _ = self.call_shards(requests).await;
     }
 }

@@ -10,6 +10,7 @@ use replication_peer::wire::DELETED_DETAIL;
 use tokio::time::Instant;
 
 use super::{Check, ComparisonError, Key, PAGE, here, key_of};
+use crate::progress;
 
 impl Check {
     /// Measures how long the target takes to have every write made so far. Returns `None` if a run
@@ -49,7 +50,7 @@ impl Check {
 
     async fn unacknowledged_runs(&self) -> Result<BTreeSet<Key>, ComparisonError> {
         let mut keys = BTreeSet::new();
-        for shard_id in 1..=self.shards.shard_count() {
+        for shard_id in progress::unacknowledged_shards(&self.shards, &self.peer.cluster).await {
             let mut after_task_id = 0;
             loop {
                 let request = ListShardUnreplicatedRequest {

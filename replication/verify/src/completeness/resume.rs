@@ -4,15 +4,14 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use cluster_runtime::Settings;
-use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::mutant::{self, Mutant};
 use proto_messages::meridian::record::v1::{VerificationNamespace, VerificationShard};
 use proto_replication::meridian::replication::v1::{
-    ChangeLogPosition, ListChangedRunsRequest, ListChangedRunsResponse, RunStanding, ShardProgress,
+    ChangeLogPosition, ListChangedRunsRequest, RunStanding, ShardProgress,
 };
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, Key, PAGE, here};
+use super::{Check, ComparisonError, Key, PAGE};
 use crate::{
     basis::{self, Basis},
     progress,
@@ -21,8 +20,6 @@ use crate::{
     settings::MIN_RUNS,
 };
 
-/// Shards that are called concurrently.
-const CONCURRENCY: usize = 32;
 const SHARD_MOVE_TIMEOUT: Duration = Duration::from_secs(3);
 const SHARD_MOVE_POLL: Duration = Duration::from_millis(50);
 
@@ -99,8 +96,8 @@ impl Check {
         let namespace = results.namespace(&self.peer.namespace_id).filter(|stored| {
             stored.full_pass_time != 0
                 && stored.omitted_runs == 0
-                // A full comparison lists the runs of all namespaces.
-                && results.all_runs() >= i64::from(min_runs)
+                // A full comparison lists the runs of all namespaces, with a query for each shard.
+                && results.all_runs().max(shard_count.into()) >= i64::from(min_runs)
                 && results.record.shards.len() == shard_count as usize
         });
         let Some(namespace) = namespace.filter(|_| !self.is_partial) else {
@@ -150,13 +147,16 @@ impl Check {
         &mut self,
         baseline: &mut Baseline,
     ) -> Result<Vec<i32>, ComparisonError> {
-        let this = &*self;
-        let positions: Vec<_> = (1..).zip(baseline.positions.clone()).collect();
-        let started: Vec<(i32, ListChangedRunsResponse)> = stream::iter(positions)
-            .map(|(shard_id, position)| this.resume_watch(shard_id, position))
-            .buffered(CONCURRENCY)
-            .try_collect()
-            .await?;
+        let positions = (1..).zip(&baseline.positions);
+        let requests = Vec::from_iter(positions.map(|(shard_id, at)| ListChangedRunsRequest {
+            resume_after: Some(ChangeLogPosition {
+                log_id: at.log_id,
+                position: at.position,
+            }),
+            resume_cluster: self.peer.cluster.to_string(),
+            ..self.watch_request(shard_id)
+        }));
+        let started = self.call_shards(requests).await?;
         let mut changed_shards = Vec::new();
         for (shard_id, response) in started {
             self.seen.insert(shard_id, response.through);
@@ -170,29 +170,6 @@ impl Check {
             changed_shards.extend(response.more.then_some(shard_id));
         }
         Ok(changed_shards)
-    }
-
-    async fn resume_watch(
-        &self,
-        shard_id: i32,
-        position: VerificationShard,
-    ) -> Result<(i32, ListChangedRunsResponse), ComparisonError> {
-        let request = ListChangedRunsRequest {
-            shard_id,
-            namespace_id: self.peer.namespace_id.to_string(),
-            watch: self.watch.clone(),
-            resume_after: Some(ChangeLogPosition {
-                log_id: position.log_id,
-                position: position.position,
-            }),
-            resume_cluster: self.peer.cluster.to_string(),
-            ..Default::default()
-        };
-        let response = self.shards.list_changed_runs(request).await;
-        Ok((
-            shard_id,
-            response.map_err(|status| here(shard_id, &status))?,
-        ))
     }
 
     async fn compare_pending(

@@ -403,6 +403,7 @@ mod tests {
                 kind,
                 is_local,
                 detail: String::new(),
+                is_resent: false,
             };
             let pause = recheck_pause_max(Some(&found), pending_runs);
             assert_eq!(pause, Duration::from_secs(seconds), "{found:?}");

@@ -1,6 +1,8 @@
 //! Tracks up to which time one direction of replication has drained. It compares task ids, so the
 //! clocks of the two clusters do not matter.
 
+use std::time::Duration;
+
 use proto_replication::meridian::replication::v1::ShardProgress;
 use tokio::time::Instant;
 
@@ -34,6 +36,13 @@ impl Lag {
         self.barrier = Some((before, shards.iter().map(|s| s.end_task_id).collect()));
     }
 
+    /// Whether a task has been unacknowledged for longer than `limit`. `None` until that is known.
+    pub fn exceeds(&self, limit: Duration) -> Option<bool> {
+        let (since, _) = self.barrier.as_ref()?;
+        let exceeds = self.is_behind && limit < since.elapsed();
+        (exceeds || self.drained.is_some()).then_some(exceeds)
+    }
+
     /// Whether every task from before `time` is acknowledged.
     pub fn has_drained(&self, time: Instant) -> bool {
         self.drained.is_some_and(|drained| time <= drained)
@@ -42,8 +51,6 @@ impl Lag {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

@@ -22,6 +22,8 @@ pub(super) struct Difference {
     /// Whether this cluster's copy is at fault.
     pub is_local: bool,
     pub detail: String,
+    /// Whether the run was resent afterwards.
+    pub is_resent: bool,
 }
 
 /// A state of a run, and the result of comparing it.
@@ -90,6 +92,7 @@ impl PendingRun {
             kind: kind_of(&stored),
             is_local: stored.is_local,
             detail: stored.detail.clone(),
+            is_resent: stored.is_resent,
         });
         let pending = Self {
             finding,
@@ -107,6 +110,7 @@ impl PendingRun {
             needs_scrub: self.needs_scrub,
             kind: finding.map_or(0, |finding| finding.kind as i32),
             is_local: finding.is_some_and(|finding| finding.is_local),
+            is_resent: finding.is_some_and(|finding| finding.is_resent),
             detail: finding
                 .map(|finding| finding.detail.clone())
                 .unwrap_or_default(),
@@ -121,6 +125,7 @@ impl From<ComparedRun> for Compared {
             kind,
             is_local,
             detail: detail.chars().take(DETAIL_MAX).collect(),
+            is_resent: false,
         };
         let remote = compared.difference.map(|found| match found.kind() {
             // A later release may know more kinds.

@@ -17,7 +17,7 @@ use super::{
     state::{ActiveIn, FINDINGS_MAX, NamespaceState, Verifier},
 };
 use crate::{
-    completeness::{ComparisonError, Key, execution_of},
+    completeness::{ComparisonError, Key, execution_of, key_of},
     results::kind_name,
     settings::{REPLACEMENTS_PER_MINUTE, RUNS_PER_SECOND},
 };
@@ -146,8 +146,14 @@ impl Verifier {
         let keys: Vec<Key> = runs.iter().map(|(key, _)| key.clone()).collect();
         let scrubbed = check.read_runs(&keys, true).await?.into_iter();
         let intact = scrubbed.filter(|run| run.damaged.is_empty());
-        let executions = intact.filter_map(|run| run.execution).collect();
+        let executions = Vec::from_iter(intact.filter_map(|run| run.execution));
+        let resent = Vec::from_iter(executions.iter().map(|run| key_of(Some(run))));
         let sent = check.resend(executions, f64::from(per_second)).await?;
+        for key in &resent {
+            if let Some(found) = (state.pending.get_mut(key)).and_then(|run| run.finding.as_mut()) {
+                found.is_resent = !found.is_damage();
+            }
+        }
         state.stored.repaired_runs += sent;
         let counter = self
             .context

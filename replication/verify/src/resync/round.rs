@@ -35,6 +35,8 @@ const ENTRIES_PER_ROUND: u32 = 8_000;
 const ENTRIES_PER_SHARD_MIN: u32 = 20;
 /// The logs return no change that is younger than this.
 const LOG_DELAY: Duration = Duration::from_secs(3);
+/// With a longer replication lag, runs that have not arrived make the result stale.
+const LAG_MAX: Duration = Duration::from_secs(10);
 /// How often a cluster that does not report its progress is asked again.
 const REPROBE_EVERY: Duration = Duration::from_secs(30);
 
@@ -48,7 +50,7 @@ pub(super) enum RoundError {
     #[error(transparent)]
     Remote(#[from] ComparisonError),
     #[error(
-        "cluster {cluster} has shards that did not respond or run a release before 0.3.0 (count: {count})"
+        "{count} of the shards of cluster {cluster} did not report their progress; check its history hosts"
     )]
     Shards { cluster: ClusterName, count: usize },
 }
@@ -115,6 +117,7 @@ impl Verifier {
             self.restart_overflowed();
             self.start_passes();
             self.advance_verified_times();
+            self.count_overdue_runs();
         }
         Ok(Round {
             has_backlog,
@@ -297,6 +300,20 @@ impl Verifier {
             // The wall clock may have been set back.
             let before = state.stored.verified_time.min(self.round_time.nanos());
             state.stored.verified_time = before.max(verified.nanos());
+        }
+    }
+
+    fn count_overdue_runs(&mut self) {
+        let is_lagging = self.outgoing.exceeds(LAG_MAX);
+        for state in self.namespaces.values_mut() {
+            // A new verifier keeps its predecessor's verdict until it has measured the lag.
+            let is_lagging = is_lagging.unwrap_or(state.stored.overdue_runs > 0);
+            // Another namespace's stuck task delays acknowledgements, but not this result.
+            let is_old = state.stored.verified_time < self.round_time.minus(LAG_MAX).nanos();
+            state.stored.overdue_runs = match is_lagging && is_old {
+                true => state.undecided() as i64,
+                false => 0,
+            };
         }
     }
 }

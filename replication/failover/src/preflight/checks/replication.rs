@@ -198,7 +198,10 @@ pub(super) fn runs(evidence: &Evidence) -> Result<Finding, Finding> {
         let mut sides = [&evidence.source, &evidence.target].into_iter();
         return Err(match sides.find(|side| side.probe.is_err()) {
             Some(side) => side.unknown(&found.unknown),
-            None => Finding::unknown(&found.unknown, "Repeat when `meridian verify` exits with 0"),
+            None => Finding::unknown(
+                &found.unknown,
+                "Repeat the check; `meridian replication status` waits longer for the comparison",
+            ),
         });
     }
     let target = &evidence.target.name;
