@@ -35,9 +35,6 @@ const HEARD: &str = "tally-heard";
 /// How often one is asked that keeps no tally: it may be replaced by one that does.
 const WITHOUT_EVERY: Duration = Duration::from_secs(60);
 
-/// How long a rejection is reused. Every stream of a rejected cluster keeps reconnecting.
-const REJECTION_KEPT_FOR: Duration = Duration::from_secs(1);
-
 /// The longest id of a store; a UUID has 36 characters.
 pub const ID_LENGTH_MAX: usize = 64;
 
@@ -135,14 +132,12 @@ async fn check_within(
     let came = Instant::now();
     let asked = Arc::clone(tallies.asked.lock().entry(cluster.clone()).or_default());
     let mut asked = asked.lock().await;
-    if let Some((begun, found)) = &asked.last {
-        let age = match found {
-            Err(Doubt::OldCopy(_)) => age.max(REJECTION_KEPT_FOR),
-            _ => age,
-        };
-        if came <= *begun + age {
-            return found.clone();
-        }
+    if let Some((_, found)) = asked
+        .last
+        .as_ref()
+        .filter(|(begun, _)| came <= *begun + age)
+    {
+        return found.clone();
     }
     let begun = Instant::now();
     let found = check(remotes, cluster).await;
