@@ -80,10 +80,11 @@ impl Found {
 
     /// The loss when the active cluster is gone; nothing when nothing is.
     pub(crate) fn loss(&self) -> Option<String> {
+        let about = if self.is_estimate { "about " } else { "" };
         match (self.runs_left_behind(), self.dead_letters) {
             (0, 0) => None,
             (runs, letters) => Some(format!(
-                "INCOMPLETE: {runs} of {} runs{}",
+                "INCOMPLETE: {runs} of {about}{} runs{}",
                 self.checked_runs,
                 and_letters(letters)
             )),
@@ -350,6 +351,7 @@ mod tests {
                 is_estimate: true,
                 ..Default::default()
             });
+            assert!(found.loss().is_none_or(|loss| loss.contains("of about 13")));
             found.brief()
         };
         assert_eq!(brief(0, 0), "complete (about 13 runs compared)");
