@@ -63,6 +63,10 @@ pub struct HostResponse {
     pub visibility_fault: Option<String>,
     /// The ids of the synchronous namespaces whose writes have waited seconds for their standby.
     pub unconfirmed: BTreeSet<String>,
+    /// The shards that it serves.
+    pub owned_shards: u32,
+    /// The shards of the cluster. 0 if the host does not report its shards.
+    pub shard_count: u32,
 }
 
 /// What is known about one service.
@@ -165,6 +169,15 @@ impl Service {
         self.unconfirmed = ids.map(since).collect();
     }
 
+    /// A host reports missing shards only after it has noticed that their owner left the ring.
+    fn unowned_shards(&self) -> u32 {
+        let responses =
+            (self.hosts.values()).filter_map(|host| host.last.as_ref()?.1.as_ref().ok());
+        let count = responses.clone().map(|response| response.shard_count).min();
+        let owned = responses.map(|response| response.owned_shards);
+        owned.fold(count.unwrap_or(0), u32::saturating_sub)
+    }
+
     /// With `since`, a host that has not worked since then is degraded.
     pub(crate) fn report(&self, now: Instant, since: Option<Instant>) -> ServiceReport {
         let role = self.name;
@@ -179,11 +192,17 @@ impl Service {
                 _ => (state, format!("{role} host {id} {cause}")),
             }
         });
-        let (mut state, cause) = match states.rev().max_by_key(|(state, _)| *state) {
+        let (mut state, mut cause) = match states.rev().max_by_key(|(state, _)| *state) {
             None => (ServingState::Degraded, format!("no {role} host is running")),
             Some((ServingState::Serving, _)) => (ServingState::Serving, String::new()),
             Some(worst) => worst,
         };
+        if let unowned @ 1.. = self.unowned_shards()
+            && state < ServingState::Degraded
+        {
+            state = ServingState::Degraded;
+            cause = format!("no {role} host serves {unowned} of the shards");
+        }
         if self.any.has_stopped(now) && state != ServingState::Serving {
             state = ServingState::Down;
         }
@@ -221,7 +240,7 @@ impl Host {
             };
         }
         let seconds = idle.as_secs();
-        let cause = match now < responded_at + SLOW_AFTER {
+        let cause = match now < responded_at + SLOW_AFTER && RECENT < response.work_age {
             true => format!("has waited {seconds} s for the database to commit"),
             false => format!("has not responded for {seconds} s"),
         };
@@ -340,6 +359,38 @@ mod tests {
         assert_eq!(o.round(&[]), Degraded);
         assert_eq!(o.round(&[("c", None)]), Degraded);
         assert_eq!(o.round(&[("c", worked(0))]), Serving);
+    }
+
+    #[test]
+    fn the_shards_of_a_host_that_left_count_until_another_serves_them() {
+        let owns = |owned_shards| {
+            Some(Ok(HostResponse {
+                owned_shards,
+                shard_count: 8,
+                ..Default::default()
+            }))
+        };
+        let mut o = Observed::new();
+        assert_eq!(o.round(&[("a", owns(5)), ("b", owns(3))]), Serving);
+        assert_eq!(o.round(&[("a", None)]), Degraded);
+        // Host a has not noticed yet that b left.
+        assert_eq!(o.round(&[("a", owns(5))]), Degraded);
+        assert_eq!(o.cause(), "no history host serves 3 of the shards");
+        assert_eq!(o.round(&[("a", owns(8))]), Serving);
+        // A host of an earlier release may serve the rest.
+        assert_eq!(o.round(&[("a", owns(5)), ("c", worked(0))]), Serving);
+    }
+
+    #[test]
+    fn the_database_is_not_blamed_for_a_frozen_host() {
+        let mut o = Observed::new();
+        let response = HostResponse {
+            work_age: RECENT,
+            ..Default::default()
+        };
+        o.round(&[("a", Some(Ok(response)))]);
+        assert_eq!([(); 2].map(|()| o.round(&[("a", None)])), [Serving, Slow]);
+        assert_eq!(o.cause(), "history host a has not responded for 2 s");
     }
 
     #[test]

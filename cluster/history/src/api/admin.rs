@@ -51,6 +51,8 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
         work_age: Some(proto_messages::time::duration_to_proto(health.age)),
         fault,
         is_overloaded: health.is_overloaded,
+        owned_shards: engine.deps.shards.owned().len() as u32,
+        shard_count: engine.deps.shards.count().unsigned_abs(),
     }
 }
 

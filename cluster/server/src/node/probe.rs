@@ -57,6 +57,8 @@ impl Hosts {
                 caveat: response.is_overloaded.then_some("is shedding load"),
                 visibility_fault: Some(response.visibility_fault).filter(|fault| !fault.is_empty()),
                 unconfirmed: response.unconfirmed_namespace_ids.into_iter().collect(),
+                owned_shards: response.owned_shards,
+                shard_count: response.shard_count,
             }),
             Err(status) if status.code() == Code::Unimplemented => Ok(HostResponse {
                 caveat: Some("runs an older release, and only shows that it responds"),
