@@ -29,8 +29,10 @@ impl FormatLevel {
     pub const V4: Self = Self(4);
     /// Release 0.5.0.
     pub const V5: Self = Self(5);
+    /// Release 0.6.0.
+    pub const V6: Self = Self(6);
     /// The highest level that this source tree supports.
-    pub const LATEST: Self = Self::V5;
+    pub const LATEST: Self = Self::V6;
 
     /// Returns `None` for 0, which records and messages use for "not set".
     pub const fn new(level: u32) -> Option<Self> {
