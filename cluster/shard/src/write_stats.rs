@@ -1,7 +1,8 @@
 //! Counts each namespace's writes, and tracks its oldest buffered event.
 //!
-//! A buffered event is acknowledged but has no replication task yet, so a standby's watermark must
-//! stay before it. Tracking starts with the first request; until then a commit only reads a flag.
+//! A buffered event is acknowledged but not yet in the history. It has a replication task, but not
+//! every standby stores it (an older release does not), so a standby's watermark stays before it.
+//! Tracking starts with the first request; until then a commit only reads a flag.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

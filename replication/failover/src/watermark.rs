@@ -6,7 +6,8 @@
 //! A shard that is missing from a sample is filled in from a later one.
 //!
 //! The times on the replication stream cannot serve as a watermark. A signal that arrives during a
-//! workflow task is acknowledged immediately, but gets its replication task only when that task ends.
+//! workflow task is acknowledged immediately, but enters the history only when that task ends. It
+//! counts as unreplicated until then, although the standby normally has a copy of the buffer.
 
 mod metrics;
 mod pending;
