@@ -19,10 +19,12 @@ import format1
 import format2
 import format3
 import format4
+import format5
 import multi_cluster
 from sample import DUE_SECONDS, Sample
 from server import Cluster
 from stores import Sqlite, Store, postgres_server
+from witness import Witness
 
 SAMPLES = Path(__file__).resolve().parents[2] / "cluster/meridian/tests/samples/frozen"
 
@@ -44,12 +46,15 @@ REPLICATED: list[tuple[int, Part]] = [
     (4, format4.ledger_and_operations),
     (4, format4.idempotency_key),
     (4, format4.plans),
+    (5, format5.armed_namespace),
+    (5, format5.takeover),
     (3, format3.deleted_namespace),
     (3, format3.verification),
     (2, format2.namespace_settings),
     (1, format1.closed_runs),
     (1, format1.open_runs),
     (1, format1.activities),
+    (5, format5.large_activity_input),
     (1, format1.search_attributes),
     (2, format2.updates),
     (2, format2.pauses),
@@ -132,6 +137,7 @@ def write_state(sample: Sample) -> None:
     # This part comes last, because no later commit completes.
     format1.external_calls(sample)
     sample.west.kill()
+    sample.witness.kill()
     if time.monotonic() > deadline:
         raise RuntimeError(
             "timers fired before the server was killed; retry on a less busy machine"
@@ -148,7 +154,11 @@ def manifest(sample: Sample) -> str:
         ("stored", sample.stored),
         ("work", sample.work),
         ("finished", sample.finished),
+        ("before_takeover", sample.before_takeover),
+        ("after_takeover", sample.after_takeover),
     ):
+        if not steps:
+            continue
         lines = ",\n".join(json.dumps(step, separators=(",", ":")) for step in steps)
         fields.append(f'"{phase}": [\n{lines}\n]')
     return "{\n" + ",\n".join(fields) + "\n}\n"
@@ -169,6 +179,9 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         settings = SETTINGS | (format2.SETTINGS if format_level >= 2 else {})
         settings |= format4.SETTINGS if format_level >= 4 else {}
+        witness = Witness(binary, folder, port + 21)
+        if format_level >= 5:
+            settings |= format5.SETTINGS | {"system.witnessAddress": witness.address}
         sections = format4.SECTIONS if format_level >= 4 else {}
         archive = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="archive-", dir="/tmp"))
         (folder / "settings.yaml").write_text(
@@ -181,7 +194,8 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
         east = Cluster("east", binary, folder, port + 10, store, sections)
         cleanup.callback(west.kill)
         cleanup.callback(east.kill)
-        sample = Sample(format_level, west, east, store, archive)
+        cleanup.callback(witness.kill)
+        sample = Sample(format_level, west, east, witness, store, archive)
         try:
             write_state(sample)
         except Exception:
@@ -194,6 +208,8 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
                 )
             raise
         files = {**store.dump("west"), **store.dump("east"), "steps.json": manifest(sample)}
+        if format_level >= 5:
+            files |= witness.dump()
         for name, text in files.items():
             check_portable(name, text, folder)
         return files
@@ -206,7 +222,7 @@ def main() -> None:
     parser.add_argument("--format", type=int, required=True, help="the format level of the release")
     parser.add_argument("--store", choices=["sqlite", "postgres"], help="freeze only this store")
     parser.add_argument(
-        "--port", type=int, default=14100, help="the first of 21 free five-digit ports"
+        "--port", type=int, default=14100, help="the first of 22 free five-digit ports"
     )
     arguments = parser.parse_args()
     if not 10000 <= arguments.port <= 65500:

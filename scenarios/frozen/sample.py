@@ -10,6 +10,7 @@ from typing import Any
 
 from server import Cluster, Json
 from stores import Store
+from witness import Witness
 
 # Every duration is one of these two, so that a sample behaves the same on any later date.
 DUE_SECONDS = 40
@@ -55,6 +56,8 @@ class Sample:
     format: int
     west: Cluster
     east: Cluster
+    # Runs from format 5.
+    witness: Witness
     store: Store
     # The folder in archival URIs. The test replaces it with another of the same length.
     archive: str
@@ -64,6 +67,10 @@ class Sample:
     work: list[Json] = field(default_factory=list)
     # Reads that show the result.
     finished: list[Json] = field(default_factory=list)
+    # Writes that west acknowledges immediately before the test kills it.
+    before_takeover: list[Json] = field(default_factory=list)
+    # Steps that succeed only if east takes over with those writes.
+    after_takeover: list[Json] = field(default_factory=list)
 
     def expect_unchanged(self, cluster: Cluster, method: str, request: Json, *keys: str) -> None:
         """Records that later releases must return these fields of the response unchanged."""

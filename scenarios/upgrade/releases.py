@@ -67,4 +67,5 @@ RELEASES = [
     Release("0.2.0", "6aaaa8d5", 2),
     Release("0.3.0", "179f1b4e", 3),
     Release("0.4.0", "f05d2465", 4),
+    Release("0.5.0", "34468f81", 5),
 ]

@@ -3,11 +3,13 @@
 //!
 //! `scenarios/frozen/freeze.py` writes a sample: the dumps of two connected clusters, and
 //! `steps.json` with the calls to make and the responses to expect. Samples are never edited.
+//! From format 5, a sample also has the dump of a witness.
 
 mod attributes;
 mod clusters;
 mod rpc;
 mod steps;
+mod witness;
 
 use std::path::{Path, PathBuf};
 
@@ -31,6 +33,10 @@ impl Sample {
         let manifest = std::fs::read(folder.join("steps.json")).expect("read steps.json");
         let manifest = serde_json::from_slice(&manifest).expect("parse steps.json");
         Self { folder, manifest }
+    }
+
+    fn format(&self) -> u64 {
+        self.manifest["format"].as_u64().expect("a format level")
     }
 
     fn steps(&self, phase: &str) -> &[Value] {
@@ -70,7 +76,7 @@ async fn run_to_completion(name: &str, postgres: Option<&Postgres>) {
     let mut clusters = Clusters::load(&sample, postgres).await;
     clusters.start().await;
     steps::run(&clusters, sample.steps("stored")).await;
-    if sample.manifest["format"] == 1 {
+    if sample.format() == 1 {
         attributes::register_and_search(&clusters).await;
     }
     steps::run(&clusters, sample.steps("work")).await;
@@ -80,7 +86,15 @@ async fn run_to_completion(name: &str, postgres: Option<&Postgres>) {
     clusters.kill().await;
     clusters.start().await;
     steps::run(&clusters, sample.steps("finished")).await;
-    clusters.kill().await;
+    if let Some(witness) = &clusters.witness {
+        steps::run(&clusters, sample.steps("before_takeover")).await;
+        clusters.fail_west().await;
+        steps::run(&clusters, sample.steps("after_takeover")).await;
+        clusters.kill().await;
+        witness.assert_taken_over().await;
+    } else {
+        clusters.kill().await;
+    }
 }
 
 /// Defines the two tests of each format, and the list of all samples that have a test.
@@ -109,6 +123,7 @@ formats! {
     format_2: "format-2",
     format_3: "format-3",
     format_4: "format-4",
+    format_5: "format-5",
 }
 
 #[test]

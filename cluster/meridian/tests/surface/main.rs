@@ -9,6 +9,7 @@ mod dead_letters;
 mod drills;
 mod headers;
 mod json;
+mod library;
 mod metrics;
 mod page;
 mod pair;
@@ -40,6 +41,7 @@ static TODAY: LazyLock<Surface> = LazyLock::new(|| {
     headers::add_headers(&OBSERVED, &mut surface);
     api::add_served_rpcs(&mut surface);
     api::add_own_services(proto_failover::DESCRIPTORS, &mut surface);
+    library::add_items(&source, &mut surface);
     surface
 });
 
@@ -50,7 +52,7 @@ fn folder() -> &'static Path {
 #[test]
 fn every_released_entry_is_still_offered() {
     let mut releases = snapshot::releases(&folder().join("released"));
-    assert!(releases.len() >= 4, "released snapshots are missing");
+    assert!(releases.len() >= 5, "released snapshots are missing");
     let mut today = TODAY.clone();
     for (_, released) in &mut releases {
         released.correct(include_str!("corrections.txt"));

@@ -1,6 +1,9 @@
-//! Loads a sample's dumps into new databases and runs its two clusters on them.
+//! Loads a sample's dumps into new databases and runs its two clusters and its witness on them.
 
-use std::path::Path;
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use scenarios_load::connect::Connections;
 use serde_json::{Value, json};
@@ -10,7 +13,7 @@ use sqlx::{
 use tokio::sync::Mutex;
 use tonic::transport::Channel;
 
-use super::{Sample, steps};
+use super::{Sample, steps, witness::Witness};
 use crate::{
     postgres::Postgres,
     process::{Process, connections, port, run},
@@ -31,10 +34,17 @@ frontend.workflowRulesAPIsEnabled: [{ value: true }]
 nexusoperation.enableStandalone: [{ value: true }]
 ";
 
+/// The failover timeout while both clusters run, so that a busy machine causes no takeover.
+const LONG_FAILOVER_TIMEOUT: &str = "10m";
+/// The failover timeout once west is dead.
+const SHORT_FAILOVER_TIMEOUT: &str = "500ms";
+
 /// The clusters of one sample.
 pub(super) struct Clusters {
     members: Vec<Cluster>,
-    processes: Mutex<Vec<Process>>,
+    pub(super) witness: Option<Witness>,
+    processes: Mutex<BTreeMap<&'static str, Process>>,
+    settings: PathBuf,
     _folder: tempfile::TempDir,
     _archive: Option<Archive>,
 }
@@ -57,9 +67,11 @@ impl Clusters {
     pub(super) async fn load(sample: &Sample, postgres: Option<&Postgres>) -> Self {
         let folder = tempfile::tempdir().expect("folder");
         let settings = folder.path().join("settings.yaml");
-        std::fs::write(&settings, SETTINGS).expect("write the settings");
+        let witness = Witness::load(sample, folder.path()).await;
+        write_settings(&settings, witness.as_ref(), LONG_FAILOVER_TIMEOUT);
         let ports = CLUSTERS.map(|(name, _)| (name, port()));
-        let archive = sample.manifest["archive"].as_str().map(Archive::create);
+        let archive = sample.manifest["archive"].as_str();
+        let archive = archive.map(|path| Archive::create(path, sample.format()));
         let mut members = Vec::new();
         for ((name, version), (_, port)) in CLUSTERS.into_iter().zip(ports) {
             let files = sample.files(name).into_iter();
@@ -91,17 +103,22 @@ impl Clusters {
         }
         Self {
             members,
+            witness,
             processes: Mutex::default(),
+            settings,
             _folder: folder,
             _archive: archive,
         }
     }
 
-    /// Starts both clusters and waits until they serve.
+    /// Starts all processes and waits until both clusters serve.
     pub(super) async fn start(&mut self) {
+        if let Some(witness) = &self.witness {
+            self.processes.get_mut().insert("witness", witness.start());
+        }
         for cluster in &mut self.members {
             let process = Process::start(&["server", "--config", &cluster.config]);
-            self.processes.get_mut().push(process);
+            self.processes.get_mut().insert(cluster.name, process);
             cluster.connections = connections(&[cluster.port]);
         }
         let ready =
@@ -109,17 +126,29 @@ impl Clusters {
         steps::run(self, &ready).await;
     }
 
-    /// Kills both clusters, and checks that neither logged an error.
+    /// Kills west, and shortens the time that east waits before it takes over.
+    pub(super) async fn fail_west(&self) {
+        let west = self.processes.lock().await.remove("west");
+        let log = west.expect("west is running").kill().await;
+        assert!(!log.contains("ERROR"), "{log}");
+        write_settings(
+            &self.settings,
+            self.witness.as_ref(),
+            SHORT_FAILOVER_TIMEOUT,
+        );
+    }
+
+    /// Kills all processes, and checks that none logged an error.
     pub(super) async fn kill(&self) {
         let logs = self.logs().await;
         assert!(!logs.contains("ERROR"), "{logs}");
     }
 
-    /// Kills both clusters and returns their logs.
+    /// Kills all processes and returns their logs.
     pub(super) async fn logs(&self) -> String {
         let mut logs = String::new();
         let processes = std::mem::take(&mut *self.processes.lock().await);
-        for (process, (name, _)) in processes.into_iter().zip(CLUSTERS) {
+        for (name, process) in processes {
             logs += &format!("log of {name}:\n{}", process.kill().await);
         }
         logs
@@ -140,17 +169,34 @@ impl Clusters {
 }
 
 impl Archive {
-    fn create(stored_path: &str) -> Self {
+    fn create(stored_path: &str, format: u64) -> Self {
         let mut builder = tempfile::Builder::new();
         let folder = builder.prefix("archive-").rand_bytes(8).tempdir_in("/tmp");
         let folder = folder.expect("create the archive");
         // The release wrote this file when it enabled archival. Without it, this is a bare mount point.
-        std::fs::write(folder.path().join(".meridian-probe"), "").expect("write the probe");
+        let marker = if format < 5 {
+            ".meridian-probe"
+        } else {
+            ".meridian-archive"
+        };
+        std::fs::write(folder.path().join(marker), "").expect("write the marker");
         Self {
             stored_path: stored_path.to_owned(),
             folder,
         }
     }
+}
+
+/// Replaces the file atomically, because running clusters poll it.
+fn write_settings(file: &Path, witness: Option<&Witness>, failover_timeout: &str) {
+    let mut text = SETTINGS.to_owned();
+    if let Some(Witness { address, .. }) = witness {
+        text += &format!("system.witnessAddress: [{{ value: '{address}' }}]\n");
+        text += &format!("frontend.automaticFailoverTimeout: [{{ value: {failover_timeout} }}]\n");
+    }
+    let partial = file.with_extension("partial");
+    std::fs::write(&partial, text).expect("write the settings");
+    std::fs::rename(partial, file).expect("replace the settings");
 }
 
 /// Replaces the stored frontend addresses and archive, so that the clusters use each other and the
@@ -191,7 +237,11 @@ fn replace_in_rows(dump: &str, table: &str, old: &str, new: &str) -> String {
 }
 
 /// Creates a database from each `.sql` file, copies the other files, and returns the datastore.
-async fn load_sqlite(folder: &Path, cluster: &str, files: Vec<(String, String)>) -> Value {
+pub(super) async fn load_sqlite(
+    folder: &Path,
+    cluster: &str,
+    files: Vec<(String, String)>,
+) -> Value {
     for (name, text) in files {
         let Some(name) = name.strip_suffix(".sql") else {
             std::fs::write(folder.join(name), text).expect("copy a file");
@@ -263,6 +313,6 @@ fn configuration(name: &str, version: i64, frontend: u16, store: &Value, setting
         },
         // Each cluster must respond from its own database.
         "dcRedirectionPolicy": { "policy": "noop" },
-        "dynamicConfigClient": { "filepath": settings.to_string_lossy() },
+        "dynamicConfigClient": { "filepath": settings.to_string_lossy(), "pollInterval": "500ms" },
     })
 }
