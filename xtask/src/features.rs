@@ -8,9 +8,9 @@ use cargo_metadata::MetadataCommand;
 
 const UNIFIER: &str = "xtask-features";
 
-/// Build scripts use these members. Cargo would select the features of their development
+/// These members run during the build. Cargo would select the features of their development
 /// dependencies for all build scripts, but only with `--workspace`.
-const BUILD_DEPENDENCIES: [&str; 2] = ["proto-codegen", "proto-rpcs"];
+const BUILD_DEPENDENCIES: [&str; 3] = ["proto-async-impl", "proto-codegen", "proto-rpcs"];
 
 /// Returns one sentence for each cause of a repeated build.
 pub fn check(root: &Path) -> anyhow::Result<Vec<String>> {

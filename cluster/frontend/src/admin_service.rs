@@ -19,7 +19,7 @@ use proto_replication::temporal::server::api::adminservice::v1::{
 use proto_services::{
     Rpc, temporal::server::api::adminservice::v1::admin_service_server::AdminService,
 };
-use tonic::{Request, Response, Status, Streaming, async_trait, codegen::BoxStream};
+use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
 
 use crate::frontend::Host;
 
@@ -86,7 +86,7 @@ impl Admin {
 
 macro_rules! admin_service {
     ($($server:ident $method:ident($request:ty) -> $answer:ty;)*) => {
-        #[async_trait]
+        #[proto_async_impl::async_impl]
         impl AdminService for Admin {
             async fn stream_workflow_replication_messages(
                 &self,

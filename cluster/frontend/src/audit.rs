@@ -18,7 +18,7 @@ use proto_messages::{
 };
 use proto_replication::temporal::server::api::adminservice::v1 as admin;
 use proto_services::{Rpc, meridian::audit::v1::audit_service_server::AuditService};
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use crate::{frontend::Host, refusal, validate};
 
@@ -196,7 +196,7 @@ fn run(namespace: &str, execution: Option<&WorkflowExecution>) -> String {
 /// Serves the log to operators and other clusters.
 pub(crate) struct Audit(pub(crate) Arc<Host>);
 
-#[async_trait]
+#[proto_async_impl::async_impl]
 impl AuditService for Audit {
     async fn list_audit_entries(
         &self,

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use cluster_authorization::Caller;
 use cluster_rpc::{
-    Connection, Gated,
-    guard::{AuthenticatedPeer, not_for_clusters},
+    guard::not_for_clusters,
     origin,
     service_metrics::Serving,
     status::{self, Masking},
@@ -18,7 +17,7 @@ use namespaces::Namespace;
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use proto_rpcs::{LongPoll, NEXUS_SERVICE, Priority, QuotaClass, Scope, Token};
 use proto_services::Rpc;
-use tonic::{Request, Response, Status};
+use tonic::{Extensions, Request, Response, Status, metadata::MetadataMap};
 use tracing::Instrument;
 
 use crate::{frontend::Host, limits, quota::class_of, refusal, token, versions};
@@ -45,38 +44,48 @@ impl Host {
     ) -> BoxFuture<'_, Result<Response<R::Answer>, Status>> {
         let (headers, extensions, message) = request.into_parts();
         let mut rpc = TypedCall(message);
-        let connection = extensions.get::<Arc<Connection>>().cloned();
-        let is_gated = extensions.get::<Gated>().is_some();
-        let mut incoming = IncomingCall::new(headers, is_gated);
-        incoming.peer = extensions.get::<AuthenticatedPeer>().cloned();
-        incoming.caller = extensions.get::<Caller>().cloned();
-        let metered = self.metered(&rpc);
+        let incoming = IncomingCall::new(headers, &extensions);
         Box::pin(async move {
-            let mut unread = match &connection {
-                Some(connection) if is_large_read(&rpc) => connection.turn_to_read().await,
-                _ => None,
-            };
-            let answered = self.run_erased(&incoming, &mut rpc).await?;
-            if let Some(connection) = &connection
-                && rpc.is_long()
-                && R::ROW.long_poll == LongPoll::Read
-            {
-                let held = connection.hold(answered.bytes());
-                unread = Some(held.ok_or_else(unread_refusal)?);
-            }
-            let trailers = match metered {
-                Some(request) => Box::pin(self.trailers(*request)).await,
-                None => None,
-            };
-            let mut response = Response::new(answered.into_message()?);
-            if let Some(trailers) = trailers {
-                response.extensions_mut().insert(trailers);
-            }
-            if let Some(unread) = unread {
-                response.extensions_mut().insert(unread);
-            }
-            Ok(response)
+            let (answer, extensions) = self.run_on_connection(&incoming, &mut rpc).await?;
+            let message = answer.into_message()?;
+            Ok(Response::from_parts(
+                MetadataMap::new(),
+                message,
+                extensions,
+            ))
         })
+    }
+
+    /// Serves a call within its connection's limit of unread responses. Also returns the response's
+    /// extensions. This part of [`Self::run`] is not generic, so it is compiled only once.
+    async fn run_on_connection(
+        &self,
+        incoming: &IncomingCall,
+        rpc: &mut dyn ErasedCall,
+    ) -> Result<(ErasedAnswer, Extensions), Status> {
+        let metered = self.metered(rpc);
+        let mut unread = match &incoming.connection {
+            Some(connection) if is_large_read(rpc) => connection.turn_to_read().await,
+            _ => None,
+        };
+        let answered = self.run_erased(incoming, rpc).await?;
+        if let Some(connection) = &incoming.connection
+            && rpc.is_long()
+            && rpc.row().long_poll == LongPoll::Read
+        {
+            let held = connection.hold(answered.bytes());
+            unread = Some(held.ok_or_else(unread_refusal)?);
+        }
+        let mut extensions = Extensions::new();
+        if let Some(request) = metered
+            && let Some(trailers) = Box::pin(self.trailers(*request)).await
+        {
+            extensions.insert(trailers);
+        }
+        if let Some(unread) = unread {
+            extensions.insert(unread);
+        }
+        Ok((answered, extensions))
     }
 
     async fn run_erased(
@@ -92,7 +101,15 @@ impl Host {
     }
 
     /// Serves a call that is about the cluster, or about a namespace's own record.
-    pub(crate) async fn run_here<R: ServeHere>(
+    /// The future is boxed here, so that the compiler checks it once instead of once for each RPC.
+    pub(crate) fn run_here<R: ServeHere>(
+        &self,
+        request: Request<R>,
+    ) -> BoxFuture<'_, Result<Response<R::Answer>, Status>> {
+        Box::pin(self.authorize_and_run_here(request))
+    }
+
+    async fn authorize_and_run_here<R: ServeHere>(
         &self,
         request: Request<R>,
     ) -> Result<Response<R::Answer>, Status> {

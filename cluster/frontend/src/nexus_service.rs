@@ -23,7 +23,7 @@ use proto_messages::{
     },
 };
 use proto_services::meridian::nexus::v1::nexus_service_server::NexusService;
-use tonic::{Request, Response, Status, async_trait, metadata::MetadataMap};
+use tonic::{Request, Response, Status, metadata::MetadataMap};
 
 use crate::{
     edge::{Call, Serve},
@@ -34,7 +34,7 @@ use crate::{
 /// Serves them.
 pub(crate) struct Nexus(pub(crate) Arc<Host>);
 
-#[async_trait]
+#[proto_async_impl::async_impl]
 impl NexusService for Nexus {
     async fn dispatch_nexus_task(
         &self,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use proto_services::temporal::api::operatorservice::v1::operator_service_server::OperatorService;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use crate::frontend::Host;
 
@@ -17,7 +17,7 @@ pub(crate) struct Operator(pub(crate) Arc<Host>);
 
 macro_rules! operator_service {
     ($(here $method:ident($request:ty) -> $answer:ty;)*) => {
-        #[async_trait]
+        #[proto_async_impl::async_impl]
         impl OperatorService for Operator {$(
             async fn $method(
                 &self,

@@ -69,7 +69,7 @@ impl RemoteFrontends {
     }
 }
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl PeerVersions for RemoteFrontends {
     async fn failover_version(
         &self,

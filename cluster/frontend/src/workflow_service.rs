@@ -78,7 +78,7 @@ macro_rules! workflow_service {
         )*}
     };
     (@namespace $host:expr, $request:ident) => { $host.run($request) };
-    (@here $host:expr, $request:ident) => { Box::pin($host.run_here($request)) };
+    (@here $host:expr, $request:ident) => { $host.run_here($request) };
 }
 
 proto_services::workflow_service_rpcs!(workflow_service);

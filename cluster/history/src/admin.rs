@@ -51,7 +51,7 @@ impl HostAdmin {
     }
 }
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl AdminService for HostAdmin {
     async fn close_shard(
         &self,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use proto_async_impl::async_impl;
 use proto_messages::{meridian::history::v1::*, temporal::api::workflowservice::v1 as public};
 use proto_services::meridian::history::v1::history_service_server::HistoryService as Rpc;
 use tonic::{Request, Response, Status};
@@ -60,7 +60,7 @@ impl HistoryService {
 /// Each line: RPC, request, answer, and who serves it; `timeout` for those that need the caller's.
 macro_rules! serve {
     ($($method:ident($request:ty $(, $timeout:ident)?) -> $answer:ty, $call:path;)*) => {
-        #[async_trait]
+        #[async_impl]
         impl Rpc for HistoryService {
             $(async fn $method(&self, request: Request<$request>) -> Result<Response<$answer>, Status> {
                 self.admit(stringify!($method), &request.get_ref().namespace_id)?;

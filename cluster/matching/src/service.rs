@@ -19,7 +19,7 @@ use proto_messages::{
 use proto_services::meridian::matching::v1::matching_service_server;
 use schema_store::task_queue::TaskQueueKey;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use crate::{
     engine::{Engine, MatchingDeps},
@@ -136,7 +136,7 @@ fn no_queue() -> Status {
     status::invalid_argument("TaskQueue is not set on request.")
 }
 
-#[async_trait]
+#[proto_async_impl::async_impl]
 impl matching_service_server::MatchingService for MatchingService {
     async fn add_workflow_task(
         &self,

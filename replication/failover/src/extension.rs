@@ -31,7 +31,7 @@ use replication_verify::{
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{
-    Request, Response, Status, Streaming, async_trait,
+    Request, Response, Status, Streaming,
     codegen::BoxStream,
     metadata::{AsciiMetadataValue, MetadataMap},
 };
@@ -187,7 +187,7 @@ pub(crate) fn passed_on<T>(request: Request<T>) -> Request<T> {
     on
 }
 
-#[async_trait]
+#[proto_async_impl::async_impl]
 impl ReplicationExtensionService for Extension {
     async fn get_replication_status(
         &self,

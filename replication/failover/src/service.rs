@@ -15,7 +15,7 @@ use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::SwitchoverProgress;
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::{dlq::unavailable, ledger, remotes};
-use tonic::{Request, Response, Status, async_trait, codegen::BoxStream};
+use tonic::{Request, Response, Status, codegen::BoxStream};
 
 use crate::{
     automatic,
@@ -144,7 +144,7 @@ impl Failovers {
     }
 }
 
-#[async_trait]
+#[proto_async_impl::async_impl]
 impl FailoverService for Failovers {
     async fn preflight(
         &self,

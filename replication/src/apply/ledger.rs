@@ -6,11 +6,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use cluster_core::{EventBatch, MutableState, Task, TaskKind, VersionItem};
 use cluster_rpc::ReplicationClient;
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard, Txn};
 use namespaces::Namespace;
+use proto_async_impl::async_impl;
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
 use proto_ids::{RunId, RunKey, Timestamp};
 use replication_ndc::{
@@ -253,7 +253,7 @@ impl LedgerExecutor {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for LedgerExecutor {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
         if !matches!(task.task.kind, TaskKind::Ledger { .. }) {

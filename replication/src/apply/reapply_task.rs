@@ -6,9 +6,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use cluster_core::{MutableState, TaskKind, VersionItem};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, ReadError, Shard, Txn};
+use proto_async_impl::async_impl;
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::{Reappliable, branch};
@@ -127,7 +127,7 @@ impl ReapplyExecutor {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for ReapplyExecutor {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
         let TaskKind::Reapply {

@@ -230,7 +230,7 @@ fn info(raw: persistence::ReplicationTaskInfo) -> ReplicationTaskInfo {
     }
 }
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl AdminService for DlqService {
     async fn get_dlq_messages(
         &self,

@@ -1,10 +1,10 @@
 //! A shard of this process as the source of streams.
 
-use async_trait::async_trait;
 use cluster_core::TaskKind;
 use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader, Shard, ShardError};
 use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
+use proto_async_impl::async_impl;
 use proto_ids::{
     ClusterName, FormatLevel, ShardId, TaskId,
     mutant::{self, Mutant},
@@ -215,7 +215,7 @@ impl From<ShardError> for SourceError {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl TaskSource for ShardSource {
     fn end(&self) -> TaskId {
         *self.shard.replication_watermark().borrow()

@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
 use super::{ReplicationHost, run_key};
 use crate::apply::{rebuild, status};
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl AdminService for ReplicationHost {
     async fn stream_workflow_replication_messages(
         &self,

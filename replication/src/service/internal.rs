@@ -32,7 +32,7 @@ const HOLD_MAX: Duration = Duration::from_secs(60);
 /// Runs in one call for digests.
 const DIGESTS_MAX: usize = 100;
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl ReplicationApplyService for ReplicationHost {
     async fn apply(
         &self,

@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 
 use super::{ReplicationHost, standing};
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl WriteSampleService for ReplicationHost {
     async fn sample_writes(
         &self,

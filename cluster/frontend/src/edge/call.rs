@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_authorization::Caller;
-use cluster_rpc::{deadline, guard::AuthenticatedPeer};
+use cluster_rpc::{Connection, Gated, deadline, guard::AuthenticatedPeer};
 use namespaces::Namespace;
 use tokio::time::Instant;
-use tonic::{Request, metadata::MetadataMap};
+use tonic::{Extensions, Request, metadata::MetadataMap};
 
 use crate::redirect::RedirectionHeaders;
 
@@ -36,17 +36,20 @@ pub(super) struct IncomingCall {
     pub(super) caller: Option<Caller>,
     /// The caller, when a certificate proved its identity.
     pub(super) peer: Option<AuthenticatedPeer>,
+    /// The connection that the call arrived on, unless it came from this process.
+    pub(super) connection: Option<Arc<Connection>>,
 }
 
 impl IncomingCall {
-    pub(super) fn new(headers: MetadataMap, is_gated: bool) -> Self {
+    pub(super) fn new(headers: MetadataMap, extensions: &Extensions) -> Self {
         Self {
             redirection: RedirectionHeaders::read(&headers),
             deadline: deadline::timeout_of(&headers).map(|d| Instant::now() + d),
             headers: Arc::new(headers),
-            is_gated,
-            caller: None,
-            peer: None,
+            is_gated: extensions.get::<Gated>().is_some(),
+            caller: extensions.get().cloned(),
+            peer: extensions.get().cloned(),
+            connection: extensions.get().cloned(),
         }
     }
 }

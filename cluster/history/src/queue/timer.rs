@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use proto_async_impl::async_impl;
 use proto_ids::RunKey;
 
 use cluster_core::{Durability, TaskKind, Transition, request::Fire};
@@ -65,7 +65,7 @@ impl Timer {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for Timer {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
         // Rare tasks are boxed: this future is allocated and copied for every task.

@@ -14,7 +14,7 @@ pub use close::Closed;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use proto_async_impl::async_impl;
 use proto_ids::{EventId, NamespaceId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
@@ -32,7 +32,7 @@ use crate::{events, metrics::CompletionMeters};
 /// Executes transfer tasks.
 pub struct Transfer(pub Arc<ExecutorDeps>, pub CompletionMeters);
 
-#[async_trait]
+#[async_impl]
 impl Executor for Transfer {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
         // Rare tasks are boxed, here and in `act`: this future is allocated and copied for every task.

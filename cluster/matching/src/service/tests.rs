@@ -39,7 +39,7 @@ struct History {
     held: AtomicUsize,
 }
 
-#[async_trait]
+#[tonic::async_trait]
 impl HistoryService for History {
     async fn record_workflow_task_started(
         &self,

@@ -5,9 +5,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use cluster_core::{Task, TaskKind};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard, Txn};
+use proto_async_impl::async_impl;
 use proto_ids::{EventId, FormatLevel};
 use replication_ndc::branch;
 use tonic::{Code, Status};
@@ -50,7 +50,7 @@ impl InheritedTaskExecutor {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Executor for InheritedTaskExecutor {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
         if mode == ExecutionMode::Active

@@ -29,7 +29,7 @@ impl ReplicationHost {
     }
 }
 
-#[tonic::async_trait]
+#[proto_async_impl::async_impl]
 impl RunReader for ReplicationHost {
     fn shard_count(&self) -> i32 {
         self.deps.shards.count()
