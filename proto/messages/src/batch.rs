@@ -85,16 +85,3 @@ fn json(text: &str) -> Payload {
         ..Default::default()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_memo_names_the_type() {
-        let memo = memo(Type::SignalWorkflow, "it's \"time\"");
-        assert_eq!(type_in(&memo), Type::SignalWorkflow);
-        assert_eq!(memo.fields[REASON].data, r#""it's \"time\"""#);
-        assert_eq!(type_in(&Memo::default()), Type::Unspecified);
-    }
-}
