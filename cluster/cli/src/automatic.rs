@@ -2,7 +2,7 @@
 
 use std::{
     process::ExitCode,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use anyhow::{Context, bail, ensure};
@@ -221,7 +221,7 @@ async fn read(server: &Server, namespace: &str) -> anyhow::Result<Report> {
 
 /// Parses `--until` into seconds since the epoch.
 fn end_time(text: &str) -> Result<i64, String> {
-    let now = SystemTime::now()
+    let now = crate::inside::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     let end = match (text.parse::<jiff::Timestamp>(), duration_argument(text)) {

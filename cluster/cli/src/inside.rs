@@ -41,9 +41,10 @@ pub fn run_inside(
     inside: Inside,
 ) -> LocalBoxFuture<'static, ExitCode> {
     let words = std::iter::once("meridian".to_owned()).chain(words);
-    let typed = Typed::try_parse_from(words.map(OsString::from));
+    let words: Vec<_> = words.map(OsString::from).collect();
     Box::pin(INSIDE.scope(inside, async {
-        let error = match typed {
+        // Parsed within the scope, because a relative time such as `--until 5s` reads the clock.
+        let error = match Typed::try_parse_from(words) {
             Ok(typed) => match crate::run(typed.command).await {
                 Ok(code) => return code,
                 Err(error) => error,
