@@ -23,6 +23,7 @@ use proto_replication::{
     temporal::server::api::replication::v1::ReplicationTask,
 };
 use replication_verify::completeness::{self, ComparisonError};
+use scenarios_sim::test_env::simulate;
 use tokio::time::Instant;
 
 use crate::world::{NAMESPACE, World, namespace, until};
@@ -42,6 +43,7 @@ fn soon() -> Instant {
 /// and nothing is there.
 #[tokio::test]
 async fn what_was_never_sent_is_lacking_although_all_is_acknowledged() {
+    simulate();
     let world = World::new(2, 1).await;
     for n in 0..4 {
         world.west.start(&format!("wf-{n}"), &run(n)).await;
@@ -75,6 +77,7 @@ async fn what_was_never_sent_is_lacking_although_all_is_acknowledged() {
 
 #[tokio::test]
 async fn a_cluster_is_sent_what_it_lacks_without_being_asked_to() {
+    simulate();
     let world = World::new(2, 1).await;
     for n in 0..4 {
         let workflow = format!("wf-{n}");
@@ -98,6 +101,7 @@ async fn a_cluster_is_sent_what_it_lacks_without_being_asked_to() {
 /// What cannot be read here is not sent, and not taken for complete either.
 #[tokio::test]
 async fn a_repair_counts_what_it_cannot_send() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("damaged", &run(0)).await;
@@ -114,6 +118,7 @@ async fn a_repair_counts_what_it_cannot_send() {
 /// A Temporal Server does not compare, but it describes runs.
 #[tokio::test]
 async fn a_cluster_that_offers_no_comparison_is_asked_run_by_run() {
+    simulate();
     let world = World::beside_temporal(2, 1).await;
     world.west.start("never-sent", &run(0)).await;
     world.west.forget_backlog("never-sent", "east/1").await;
@@ -136,6 +141,7 @@ async fn a_cluster_that_offers_no_comparison_is_asked_run_by_run() {
 /// to be sent, so no acknowledgement tells.
 #[tokio::test]
 async fn what_was_written_while_a_cluster_was_out_of_the_namespace_is_lacking() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("kept", &run(1)).await;
@@ -171,6 +177,7 @@ async fn what_was_written_while_a_cluster_was_out_of_the_namespace_is_lacking() 
 
 #[tokio::test]
 async fn events_that_did_not_arrive_are_lacking() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = world.connect().await;
     world.west.start("wf", &run(1)).await;
@@ -192,6 +199,7 @@ async fn events_that_did_not_arrive_are_lacking() {
 /// "Started" is visible before it is stored; what cannot be read yet is no difference.
 #[tokio::test]
 async fn a_workflow_task_that_was_just_started_is_no_difference() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("wf", &run(1)).await;
@@ -207,6 +215,7 @@ async fn a_workflow_task_that_was_just_started_is_no_difference() {
 
 #[tokio::test]
 async fn a_dead_letter_counts_as_lacking() {
+    simulate();
     let world = World::new(1, 1).await;
     let raw = ReplicationTaskInfo {
         namespace_id: NAMESPACE.to_owned(),
@@ -239,6 +248,7 @@ async fn a_dead_letter_counts_as_lacking() {
 
 #[tokio::test]
 async fn a_peer_that_cannot_be_asked_makes_it_unknown() {
+    simulate();
     let world = World::new(1, 1).await;
     world.east.registry.set(vec![]);
     let unknown = world.check().all(|_| ()).await.unwrap_err();
@@ -251,6 +261,7 @@ async fn a_peer_that_cannot_be_asked_makes_it_unknown() {
 /// A signal is acknowledged while a worker holds the workflow task: it is buffered, and not in the history yet.
 #[tokio::test]
 async fn buffered_events_are_at_the_target_before_it_may_become_active() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("wf", &run(1)).await;
@@ -284,6 +295,7 @@ async fn buffered_events_are_at_the_target_before_it_may_become_active() {
 /// Nothing sends it before the workflow task ends: without a switchover's hold it is lost with the source.
 #[tokio::test]
 async fn a_comparison_names_workflows_with_buffered_events() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("wf", &run(1)).await;
@@ -303,6 +315,7 @@ async fn a_comparison_names_workflows_with_buffered_events() {
 
 #[tokio::test]
 async fn a_hold_ends_in_vain_when_the_target_does_not_get_everything() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = world.connect().await;
     world.west.start("wf", &run(1)).await;
@@ -321,6 +334,7 @@ async fn a_hold_ends_in_vain_when_the_target_does_not_get_everything() {
 /// frozen of a namespace that is not held.
 #[tokio::test]
 async fn what_belongs_to_a_hold_needs_one() {
+    simulate();
     let world = World::new(1, 1).await;
     let request = FreezeNamespaceRequest {
         shard_id: 1,
@@ -342,6 +356,7 @@ async fn what_belongs_to_a_hold_needs_one() {
 
 #[tokio::test]
 async fn a_cluster_that_is_deposed_during_its_handover_flushes_nothing() {
+    simulate();
     let world = World::new(1, 1).await;
     let west = &world.west;
     west.start("wf", &run(1)).await;
@@ -368,6 +383,7 @@ async fn a_cluster_that_is_deposed_during_its_handover_flushes_nothing() {
 /// Much is written that the target does not need; what it needs comes after.
 #[tokio::test]
 async fn tasks_of_other_namespaces_hide_nothing() {
+    simulate();
     let world = World::new(1, 1).await;
     let others = Namespace {
         id: OTHERS.into(),

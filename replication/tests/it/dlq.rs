@@ -8,6 +8,7 @@ use proto_replication::temporal::server::api::adminservice::v1::{
     MergeDlqTasksRequest, PurgeDlqTasksRequest,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Request};
 
 use crate::world::{Cluster, World, key};
@@ -59,6 +60,7 @@ async fn job(cluster: &Cluster, job_token: bytes::Bytes) -> DescribeDlqJobRespon
 /// Own tasks that were set aside are listed with what and why, retried at their shard, and purged by count.
 #[tokio::test]
 async fn tasks_that_were_set_aside_are_read_retried_and_purged() {
+    simulate();
     let world = World::new(1, 1).await;
     let west = &world.west;
     west.start("w", RUN).await;
@@ -112,6 +114,7 @@ async fn tasks_that_were_set_aside_are_read_retried_and_purged() {
 /// A queue that cannot be there is an error; it would read as empty.
 #[tokio::test]
 async fn a_wrong_cluster_name_is_an_error() {
+    simulate();
     let world = World::new(1, 1).await;
     let ask = async |dlq_key| {
         let request = GetDlqTasksRequest {
@@ -132,6 +135,7 @@ async fn a_wrong_cluster_name_is_an_error() {
 
 #[tokio::test]
 async fn a_dead_letter_tells_how_much_is_kept_and_when_it_is_tried_next() {
+    simulate();
     let world = World::new(1, 1).await;
     for reason in ["Unavailable: not now", "PermissionDenied: not yours"] {
         let letter = DeadLetter {

@@ -29,6 +29,7 @@ use replication_peer::{
     remotes::add_store,
     route::{End, StreamKey},
 };
+use scenarios_sim::test_env::simulate;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
@@ -152,6 +153,7 @@ async fn begin_activity(world: &World) {
 
 #[tokio::test]
 async fn activity_state_that_overtakes_a_third_clusters_events_fetches_the_run() {
+    simulate();
     for (version, expected) in [(3, Some(true)), (1, None)] {
         let world = World::new(1, 1).await;
         // Version 3 belongs to neither cluster.
@@ -171,6 +173,7 @@ async fn activity_state_that_overtakes_a_third_clusters_events_fetches_the_run()
 
 #[tokio::test]
 async fn a_repair_by_state_brings_the_activities_that_the_stream_has_sent_before() {
+    simulate();
     for has_changed in [false, true] {
         let world = by_state().await;
         let _pulling = world.connect().await;
@@ -198,6 +201,7 @@ async fn a_repair_by_state_brings_the_activities_that_the_stream_has_sent_before
 
 #[tokio::test]
 async fn a_closed_run_replicates_the_last_state_of_its_activities() {
+    simulate();
     let world = World::new(1, 1).await;
     begin_activity(&world).await;
     world.west.ask(&key("wf", RUN), Terminate::default()).await;
@@ -218,6 +222,7 @@ async fn a_closed_run_replicates_the_last_state_of_its_activities() {
 
 #[tokio::test]
 async fn rows_become_tasks_by_what_their_run_is_when_they_are_sent() {
+    simulate();
     let world = World::new(1, 1).await;
     let west = &world.west;
     begin_activity(&world).await;
@@ -280,6 +285,7 @@ fn form(task: &ReplicationTask) -> (bool, usize) {
 
 #[tokio::test]
 async fn state_goes_whole_then_as_changes_and_a_receiver_fetches_what_it_missed() {
+    simulate();
     let world = by_state().await;
     let west = &world.west;
     let mut stream = Stream::open(&world).await;
@@ -321,6 +327,7 @@ async fn state_goes_whole_then_as_changes_and_a_receiver_fetches_what_it_missed(
 
 #[tokio::test]
 async fn a_temporal_server_gets_what_came_from_outside_as_events_and_the_state_after_it() {
+    simulate();
     let world = World::beside_temporal(1, 1).await;
     let (west, east) = (&world.west, &world.east);
     west.settings
@@ -349,6 +356,7 @@ async fn a_temporal_server_gets_what_came_from_outside_as_events_and_the_state_a
 
 #[tokio::test]
 async fn rows_of_a_branch_that_lost_go_as_events_where_state_is_sent() {
+    simulate();
     let world = by_state().await;
     let (west, east) = (&world.west, &world.east);
     west.start("wf", RUN).await;
@@ -381,6 +389,7 @@ async fn rows_of_a_branch_that_lost_go_as_events_where_state_is_sent() {
 
 #[tokio::test]
 async fn the_state_of_a_reset_run_is_given_where_state_is_sent() {
+    simulate();
     let world = World::new(1, 1).await;
     let west = &world.west;
     west.start("wf", RUN).await;
@@ -422,6 +431,7 @@ async fn the_state_of_a_reset_run_is_given_where_state_is_sent() {
 
 #[tokio::test]
 async fn the_end_of_a_run_brings_what_is_missing_unless_its_source_has_lost_it() {
+    simulate();
     let world = World::new(1, 1).await;
     let west = &world.west;
     let mut stream = Stream::open(&world).await;
@@ -458,6 +468,7 @@ async fn the_end_of_a_run_brings_what_is_missing_unless_its_source_has_lost_it()
 
 #[tokio::test]
 async fn tasks_that_are_of_no_use_here_are_skipped_and_unknown_ones_refused() {
+    simulate();
     let world = World::new(1, 1).await;
     let mut stream = Stream::open(&world).await;
     world.west.start("wf", RUN).await;
@@ -502,6 +513,7 @@ async fn tasks_that_are_of_no_use_here_are_skipped_and_unknown_ones_refused() {
 
 #[tokio::test]
 async fn a_successor_on_the_losing_side_stands_beside_a_winner_that_stays_paused() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
     let mut stream = Stream::open(&world).await;
@@ -532,6 +544,7 @@ async fn a_successor_on_the_losing_side_stands_beside_a_winner_that_stays_paused
 
 #[tokio::test]
 async fn a_run_that_lost_its_id_does_not_replace_a_deleted_winner() {
+    simulate();
     const WINNER: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
@@ -555,6 +568,7 @@ async fn a_run_that_lost_its_id_does_not_replace_a_deleted_winner() {
 
 #[tokio::test]
 async fn a_zombie_whose_winner_was_deleted_is_terminated() {
+    simulate();
     const WINNER: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
@@ -583,6 +597,7 @@ async fn a_zombie_whose_winner_was_deleted_is_terminated() {
 
 #[tokio::test]
 async fn rows_of_a_namespace_that_the_reader_does_not_have_are_left_out() {
+    simulate();
     let world = World::new(1, 1).await;
     let with_another = Namespace {
         clusters: vec!["west".into(), "north".into()],
@@ -607,6 +622,7 @@ async fn rows_of_a_namespace_that_the_reader_does_not_have_are_left_out() {
 
 #[tokio::test]
 async fn a_run_comes_back_to_the_cluster_that_wrote_its_beginning() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     world.west.signal("wf", RUN, "west").await;

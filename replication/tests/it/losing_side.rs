@@ -29,6 +29,7 @@ use proto_messages::{
     },
 };
 use proto_replication::meridian::replication::v1::ApplyRequest;
+use scenarios_sim::test_env::simulate;
 
 use crate::{
     forms::Stream,
@@ -134,6 +135,7 @@ pub async fn assert_activity(world: &World, is_paused: bool, details: &'static s
 
 #[tokio::test]
 async fn a_pause_on_the_losing_side_reaches_the_winner_in_either_order() {
+    simulate();
     for is_loser_first in [true, false] {
         let world = with_activity().await;
         world.west.signal("wf", RUN, "west").await;
@@ -150,6 +152,7 @@ async fn a_pause_on_the_losing_side_reaches_the_winner_in_either_order() {
 
 #[tokio::test]
 async fn an_active_cluster_keeps_its_pause_when_the_other_branch_wins() {
+    simulate();
     let world = with_activity().await;
     world.west.signal("wf", RUN, "west").await;
     world.east.signal("wf", RUN, "east").await;
@@ -161,6 +164,7 @@ async fn an_active_cluster_keeps_its_pause_when_the_other_branch_wins() {
 
 #[tokio::test]
 async fn an_activity_that_only_the_losing_branch_completed_gets_its_state_back() {
+    simulate();
     let world = with_activity().await;
     start_attempt(&world.west, 2).await;
     let complete = CompleteActivity {
@@ -177,6 +181,7 @@ async fn an_activity_that_only_the_losing_branch_completed_gets_its_state_back()
 
 #[tokio::test]
 async fn the_winners_own_attempt_replaces_that_of_the_losing_side() {
+    simulate();
     let world = with_activity().await;
     for (cluster, details) in [(&world.east, "east"), (&world.west, "west")] {
         start_attempt(cluster, 2).await;
@@ -195,6 +200,7 @@ async fn the_winners_own_attempt_replaces_that_of_the_losing_side() {
 
 #[tokio::test]
 async fn a_run_that_the_winner_keeps_returns_to_the_cluster_that_deleted_it() {
+    simulate();
     let world = with_activity().await;
     world.west.ask(&key("wf", RUN), Terminate::default()).await;
     world.west.delete("wf", RUN).await;
@@ -326,6 +332,7 @@ pub async fn starting(cluster: &Cluster) -> Vec<(i64, String)> {
 
 #[tokio::test]
 async fn only_the_unfinished_part_of_a_losing_backfill_or_trigger_runs_again() {
+    simulate();
     // The patches reach the active cluster by the stream, from the standby, or from its own branch.
     for way in ["stream", "standby", "own branch"] {
         let world = with_schedule().await;
@@ -354,6 +361,7 @@ async fn only_the_unfinished_part_of_a_losing_backfill_or_trigger_runs_again() {
 
 #[tokio::test]
 async fn an_active_cluster_that_is_only_behind_never_sees_a_finished_backfill_as_pending() {
+    simulate();
     let world = with_schedule().await;
     backfill_and_trigger(&world.west, &[1, 2, 3, 4, 7, 8]).await;
     world.fail_over("east", 2);
@@ -375,6 +383,7 @@ async fn an_active_cluster_that_is_only_behind_never_sees_a_finished_backfill_as
 
 #[tokio::test]
 async fn a_reapplied_termination_replicates_the_last_heartbeat_of_a_standalone_activity() {
+    simulate();
     use crate::standalone::{ID, start, take, termination};
 
     let world = World::new(1, 1).await;

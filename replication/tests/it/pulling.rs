@@ -5,9 +5,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use cluster_membership::{Member, Membership, Role};
 use cluster_rpc::{ChannelOptions, Channels, ReplicationClient, Security};
-use cluster_runtime::{
-    Metrics, Settings, SystemClock, Tasks, network::SystemNetwork, settings::Value,
-};
+use cluster_runtime::{Metrics, Settings, Tasks, settings::Value};
 use namespaces::{ClusterInfo, Clusters};
 use parking_lot::Mutex;
 use proto_messages::temporal::{
@@ -37,13 +35,11 @@ use replication::puller::{
     APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, LIFETIME, PullerDeps, Pullers, RETRY_EVERY,
 };
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, route::StreamKey};
+use scenarios_sim::test_env::{env, simulate};
 use schema_store::memory::MemoryStore;
-use tokio::{
-    net::TcpListener,
-    sync::{Notify, mpsc},
-};
-use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
-use tonic::{Request, Response, Status, Streaming, codegen::BoxStream, transport::Server};
+use tokio::sync::{Notify, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming, codegen::BoxStream, service::Routes};
 
 type Message = Result<StreamWorkflowReplicationMessagesResponse, Status>;
 
@@ -187,15 +183,12 @@ async fn world() -> World {
 }
 
 async fn world_with(settings: Settings) -> World {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let at = listener.local_addr().unwrap();
+    let listener = crate::world::listen().await;
+    let at = listener.address();
     let (sender, opened) = mpsc::channel(4);
-    tokio::spawn(
-        Server::builder()
-            .add_service(AdminServiceServer::new(Sender(sender)))
-            .serve_with_incoming(TcpListenerStream::new(listener)),
-    );
     let tasks = Tasks::new("test");
+    let routes = Routes::new(AdminServiceServer::new(Sender(sender)));
+    listener.serve(&tasks, "sender", routes);
     let clusters = Clusters::fixed(
         cluster("west", 1, String::new()),
         vec![cluster("east", 2, at.to_string())],
@@ -207,7 +200,7 @@ async fn world_with(settings: Settings) -> World {
         incarnation: 1,
     };
     let channels = Channels::new(
-        SystemNetwork::shared(),
+        env().network,
         Security::Plain,
         ChannelOptions::between_clusters(),
     );
@@ -222,7 +215,7 @@ async fn world_with(settings: Settings) -> World {
         membership: Membership::alone(me),
         replication: replication.clone(),
         dead_letters: dlq.clone(),
-        clock: SystemClock::shared(),
+        clock: env().clock,
         settings,
         metrics: Metrics::new(),
         tasks: tasks.clone(),
@@ -244,6 +237,7 @@ impl AdminService for NoAdmin {}
 
 #[tokio::test]
 async fn acknowledges_what_is_done_and_no_more() {
+    simulate();
     let mut world = world().await;
     let mut stream = world.opened.recv().await.unwrap();
     assert_eq!(
@@ -274,6 +268,7 @@ async fn acknowledges_what_is_done_and_no_more() {
 
 #[tokio::test]
 async fn a_broken_stream_is_opened_again_and_repeats_are_applied_again() {
+    simulate();
     let mut world = world().await;
     let mut stream = world.opened.recv().await.unwrap();
     stream.send(vec![task(3, "a")], 4).await;
@@ -296,6 +291,7 @@ async fn a_broken_stream_is_opened_again_and_repeats_are_applied_again() {
 
 #[tokio::test]
 async fn turning_compression_off_reopens_the_stream_without_it() {
+    simulate();
     let settings = Settings::new();
     let mut world = world_with(settings.clone()).await;
     let mut stream = world.opened.recv().await.unwrap();
@@ -311,6 +307,7 @@ async fn turning_compression_off_reopens_the_stream_without_it() {
 
 #[tokio::test]
 async fn a_task_that_cannot_be_applied_stops_nothing_and_can_be_replayed() {
+    simulate();
     let mut world = world().await;
     let mut stream = world.opened.recv().await.unwrap();
     stream.send(vec![task(3, "bad"), task(4, "a")], 5).await;
@@ -354,6 +351,7 @@ fn nested_too_deeply(id: i64) -> ReplicationTask {
 
 #[tokio::test]
 async fn a_task_that_cannot_be_decoded_stops_nothing_and_is_kept_as_it_came() {
+    simulate();
     let mut world = world().await;
     let mut stream = world.opened.recv().await.unwrap();
     let tasks = vec![nested_too_deeply(3), task(4, "a")];
@@ -376,6 +374,7 @@ async fn a_task_that_cannot_be_decoded_stops_nothing_and_is_kept_as_it_came() {
 
 #[tokio::test]
 async fn a_task_is_given_up_only_while_others_get_through() {
+    simulate();
     let mut world = world().await;
     let mut stream = world.opened.recv().await.unwrap();
     stream.send(vec![task(3, "down")], 4).await;
@@ -392,6 +391,7 @@ async fn a_task_is_given_up_only_while_others_get_through() {
 
 #[tokio::test]
 async fn a_stream_that_has_reached_its_lifetime_acknowledges_all_that_it_applied() {
+    simulate();
     let mut world = world_with(Settings::of([(LIFETIME.name(), "200ms")])).await;
     let mut stream = world.opened.recv().await.unwrap();
     let (mut next, mut acked) = (1, 0);
@@ -411,6 +411,7 @@ async fn a_stream_that_has_reached_its_lifetime_acknowledges_all_that_it_applied
 
 #[tokio::test]
 async fn attempts_count_on_over_streams_that_are_renewed() {
+    simulate();
     // No stream lives for so many attempts.
     let mut world = world_with(Settings::of([
         (LIFETIME.name(), Value::from("300ms")),
@@ -438,6 +439,7 @@ async fn attempts_count_on_over_streams_that_are_renewed() {
 
 #[tokio::test]
 async fn dead_letters_are_tried_again_unless_their_sender_had_no_right() {
+    simulate();
     let world = world_with(Settings::of([(RETRY_EVERY.name(), "10ms")])).await;
     for (id, reason) in [
         (1, "PermissionDenied: not shared"),
@@ -461,6 +463,7 @@ async fn dead_letters_are_tried_again_unless_their_sender_had_no_right() {
 
 #[tokio::test]
 async fn tasks_that_are_tried_again_take_no_place_from_others() {
+    simulate();
     let mut world = world_with(Settings::new()).await;
     let stream = world.opened.recv().await.unwrap();
     let failing = (1..=100).map(|id| task(id, &format!("down-{id}")));
@@ -475,6 +478,7 @@ async fn tasks_that_are_tried_again_take_no_place_from_others() {
 
 #[tokio::test]
 async fn a_failing_workflow_whose_tasks_fill_the_stream_is_set_aside() {
+    simulate();
     let mut world = world_with(Settings::of([(APPLY_TIMEOUT.name(), "200ms")])).await;
     let stream = world.opened.recv().await.unwrap();
     for id in 1..=1_600 {

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use cluster_shard::{ExecutionMode, Executor, Executors, Outcome, QueuedTask, Shard};
 use namespaces::Namespace;
 use proto_replication::meridian::replication::v1::Outcome as Applied;
+use scenarios_sim::test_env::simulate;
 
 use crate::{
     forms::{Stream, apply},
@@ -54,6 +55,7 @@ async fn wait_for_signals(cluster: &Cluster, count: usize) -> Vec<String> {
 
 #[tokio::test]
 async fn a_standby_retries_its_losing_events_with_whichever_cluster_is_active() {
+    simulate();
     for (active, version) in [("west", 11), ("east", 12)] {
         let world = World::new(1, 1).await;
         let (west, east) = (&world.west, &world.east);
@@ -80,6 +82,7 @@ async fn a_standby_retries_its_losing_events_with_whichever_cluster_is_active() 
 /// The active cluster may have received these events as a standby, and then has no task for them.
 #[tokio::test]
 async fn a_standby_retries_its_own_events_that_lost_to_another_standby() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
     west.start("wf", RUN).await;
@@ -101,6 +104,7 @@ async fn a_standby_retries_its_own_events_that_lost_to_another_standby() {
 
 #[tokio::test]
 async fn the_active_cluster_retries_losing_events_that_it_fetched_for_a_gap() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
     west.start("wf", RUN).await;

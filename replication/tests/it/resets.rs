@@ -10,6 +10,7 @@ use proto_replication::temporal::server::api::replication::v1::{
 };
 use replication::sender::{BY_STATE, MULTIPLE_BATCHES};
 use replication_peer::wire;
+use scenarios_sim::test_env::simulate;
 
 use crate::{
     forms::{Stream, apply},
@@ -110,6 +111,7 @@ async fn delete_base(cluster: &Cluster) {
 
 #[tokio::test]
 async fn a_reset_run_shares_the_events_of_its_base_and_outlives_it() {
+    simulate();
     // By events, of which the first may be lost, and by state.
     for (is_by_state, skipped) in [(false, 0), (false, 1), (true, 0)] {
         let world = World::new(1, 1).await;
@@ -130,6 +132,7 @@ async fn a_reset_run_shares_the_events_of_its_base_and_outlives_it() {
 
 #[tokio::test]
 async fn a_reset_run_is_fetched_whole_where_its_base_is_not_there_so_far() {
+    simulate();
     let world = World::new(1, 1).await;
     let apart = Settings::of([(MULTIPLE_BATCHES.name(), false)]);
     world.west.settings.publish(apart.published());
@@ -142,6 +145,7 @@ async fn a_reset_run_is_fetched_whole_where_its_base_is_not_there_so_far() {
 
 #[tokio::test]
 async fn a_reset_run_is_fetched_whole_where_its_base_is_half_deleted() {
+    simulate();
     let world = World::new(1, 1).await;
     let (base, new) = after_a_reset(&world).await;
     apply_all(&world, &base).await;
@@ -156,6 +160,7 @@ async fn a_reset_run_is_fetched_whole_where_its_base_is_half_deleted() {
 
 #[tokio::test]
 async fn a_base_that_is_being_deleted_takes_no_events_from_a_reset_run() {
+    simulate();
     let world = World::new(1, 1).await;
     let (base, new) = after_a_reset(&world).await;
     apply_all(&world, &base).await;
@@ -181,6 +186,7 @@ async fn a_base_that_is_being_deleted_takes_no_events_from_a_reset_run() {
 
 #[tokio::test]
 async fn a_temporal_server_is_told_of_the_base_where_it_can_fork_it() {
+    simulate();
     let told = |task: &ReplicationTask| match &task.attributes {
         Some(Attributes::HistoryTaskAttributes(a)) => a.base_execution_info.clone(),
         other => panic!("{other:?}"),
@@ -231,6 +237,7 @@ async fn a_temporal_server_is_told_of_the_base_where_it_can_fork_it() {
 
 #[tokio::test]
 async fn a_run_that_both_clusters_reset_names_the_later_versions_reset() {
+    simulate();
     const THIRD: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e003";
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
@@ -252,6 +259,7 @@ async fn a_run_that_both_clusters_reset_names_the_later_versions_reset() {
 
 #[tokio::test]
 async fn a_run_that_arrives_after_its_reset_names_it() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = (&world.west, &world.east);
     west.start("wf", RUN).await;
@@ -271,6 +279,7 @@ async fn a_run_that_arrives_after_its_reset_names_it() {
 
 #[tokio::test]
 async fn a_reset_run_that_arrives_as_a_zombie_is_checked() {
+    simulate();
     const WINNER: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
     let world = World::new(1, 1).await;
     let settings = Settings::of([(MULTIPLE_BATCHES.name(), false)]);
@@ -294,6 +303,7 @@ async fn a_reset_run_that_arrives_as_a_zombie_is_checked() {
 
 #[tokio::test]
 async fn a_reset_run_names_its_own_reset_that_arrived_first() {
+    simulate();
     const LAST: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
     let world = World::new(1, 1).await;
     let (base, middle) = after_a_reset(&world).await;

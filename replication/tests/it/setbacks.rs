@@ -27,6 +27,7 @@ use proto_replication::{
         replication::v1::{HistoryTaskAttributes, ReplicationTask, replication_task::Attributes},
     },
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::world::{Cluster, NAMESPACE, World, namespace, until};
@@ -73,6 +74,7 @@ async fn add_unsendable(west: &Cluster, workflow: &str) {
 
 #[tokio::test]
 async fn a_row_that_cannot_be_sent_is_set_aside_and_the_rest_flows() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("wf", RUN).await;
@@ -130,6 +132,7 @@ async fn a_row_that_cannot_be_sent_is_set_aside_and_the_rest_flows() {
 /// A run that cannot be read at its source is set aside by its stream, told of as lacking, and sent once it can be read.
 #[tokio::test]
 async fn a_run_that_cannot_be_read_at_its_source_stops_no_other() {
+    simulate();
     const OTHER: &str = "0b7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e002";
     let world = World::new(1, 1).await;
     world.west.start("bad", RUN).await;
@@ -189,6 +192,7 @@ async fn a_run_that_cannot_be_read_at_its_source_stops_no_other() {
 
 #[tokio::test]
 async fn a_reader_is_told_by_its_store_and_one_that_never_came_is_told_too() {
+    simulate();
     let world = World::new(1, 2).await;
     world.west.start("wf", RUN).await;
     let status = stands(&world.west, "wf").await;
@@ -243,6 +247,7 @@ fn forged(namespace_id: &str, version: i64) -> ApplyRequest {
 
 #[tokio::test]
 async fn a_peer_writes_only_to_namespaces_that_it_shares() {
+    simulate();
     let world = World::new(1, 1).await;
     let east = &world.east;
     let local = namespaces::Namespace {
@@ -272,6 +277,7 @@ async fn a_peer_writes_only_to_namespaces_that_it_shares() {
 
 #[tokio::test]
 async fn numbers_that_no_version_or_event_has_are_refused() {
+    simulate();
     let world = World::new(1, 1).await;
     for version in [-1, i64::MIN] {
         let refused = world.east.client.apply(forged(NAMESPACE, version)).await;
@@ -286,6 +292,7 @@ async fn numbers_that_no_version_or_event_has_are_refused() {
 
 #[tokio::test]
 async fn an_activity_with_an_impossible_start_version_is_skipped() {
+    simulate();
     use proto_replication::temporal::server::api::replication::v1::SyncActivityTaskAttributes;
 
     let world = World::new(1, 1).await;
@@ -310,6 +317,7 @@ async fn an_activity_with_an_impossible_start_version_is_skipped() {
 
 #[tokio::test]
 async fn a_shard_that_there_is_not_is_the_callers_mistake() {
+    simulate();
     let world = World::new(1, 1).await;
     for shard_id in [-1, 0, 2, i32::MAX] {
         let asked = world.west.client.get_shard(GetShardRequest { shard_id });

@@ -32,6 +32,7 @@ use proto_replication::{
     },
 };
 use replication_peer::{digest::same, wire};
+use scenarios_sim::test_env::simulate;
 
 use futures::FutureExt;
 use replication::sender::BY_STATE;
@@ -101,6 +102,7 @@ pub fn signals(events: &[proto_messages::temporal::api::history::v1::HistoryEven
 
 #[tokio::test]
 async fn what_one_cluster_writes_the_other_has() {
+    simulate();
     // Four shards to two: every workflow finds its shard.
     let world = World::new(4, 2).await;
     let pulling = world.connect().await;
@@ -129,6 +131,7 @@ async fn what_one_cluster_writes_the_other_has() {
 
 #[tokio::test]
 async fn a_run_that_began_before_the_streams_is_fetched() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     for n in 0..5 {
@@ -145,6 +148,7 @@ async fn a_run_that_began_before_the_streams_is_fetched() {
 
 #[tokio::test]
 async fn a_planned_failover_goes_on_in_one_line() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     world.west.start("wf", RUN).await;
@@ -174,6 +178,7 @@ async fn a_planned_failover_goes_on_in_one_line() {
 
 #[tokio::test]
 async fn after_a_partition_the_higher_version_wins_and_signals_survive() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = world.connect().await;
     world.west.start("wf", RUN).await;
@@ -230,6 +235,7 @@ async fn after_a_partition_the_higher_version_wins_and_signals_survive() {
 
 #[tokio::test]
 async fn of_two_runs_of_one_workflow_id_one_stays() {
+    simulate();
     let world = World::new(1, 1).await;
     let (west, east) = world.connect().await;
     west.stop().await;
@@ -265,12 +271,14 @@ async fn of_two_runs_of_one_workflow_id_one_stays() {
 
 #[tokio::test]
 async fn chains_activities_and_deletes_cross_too() {
+    simulate();
     chains_activities_and_deletes(World::new(1, 1).await).await;
     chains_activities_and_deletes(by_state().await).await;
 }
 
 #[tokio::test]
 async fn what_a_backfill_names_and_does_not_bring_is_fetched() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     let first = world.west.history("wf", RUN).await;
@@ -317,6 +325,7 @@ pub async fn by_state() -> World {
 
 #[tokio::test]
 async fn a_peer_that_asks_for_state_gets_what_it_lacks() {
+    simulate();
     let west = by_state().await.west;
     let mut wanted = SyncWorkflowStateRequest {
         namespace_id: NAMESPACE.into(),
@@ -463,6 +472,7 @@ async fn chains_activities_and_deletes(world: World) {
 
 #[tokio::test]
 async fn a_resent_run_becomes_current_only_if_it_is_current_in_the_active_cluster() {
+    simulate();
     let world = World::new(1, 1).await;
     let pulling = world.connect().await;
     for workflow in ["vacant", "current"] {
@@ -491,6 +501,7 @@ async fn a_resent_run_becomes_current_only_if_it_is_current_in_the_active_cluste
 
 #[tokio::test]
 async fn a_closed_run_is_brought_by_force() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     let close = Terminate {

@@ -15,6 +15,7 @@ use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
 use proto_replication::temporal::server::api::replication::v1::{
     ReplicationTask, replication_task::Attributes,
 };
+use scenarios_sim::test_env::simulate;
 
 use crate::{
     forms::Stream,
@@ -54,6 +55,7 @@ async fn rejoin(world: &World) {
 
 #[tokio::test]
 async fn a_takeover_applies_buffered_signals_once() {
+    simulate();
     let world = with_buffered_signals().await;
     world.east.reload_shard("wf").await;
     assert!(signals_of(&world.east, RUN).await.is_empty());
@@ -70,6 +72,7 @@ async fn a_takeover_applies_buffered_signals_once() {
 
 #[tokio::test]
 async fn the_next_run_does_not_get_a_signal_that_a_takeover_applied() {
+    simulate();
     let world = with_buffered_signals().await;
     world.fail_over("east", 2);
     take_over(&world.east).await;
@@ -85,6 +88,7 @@ async fn the_next_run_does_not_get_a_signal_that_a_takeover_applied() {
 
 #[tokio::test]
 async fn a_standby_drops_its_copy_when_the_events_arrive_as_history() {
+    simulate();
     let world = with_buffered_signals().await;
     let stale = Stream::all(&world.west, &world.east).await;
     world.west.complete_task("wf", RUN, 3, Vec::new()).await;
@@ -100,6 +104,7 @@ async fn a_standby_drops_its_copy_when_the_events_arrive_as_history() {
 
 #[tokio::test]
 async fn a_takeover_applies_a_buffered_activity_result() {
+    simulate();
     let world = World::new(1, 1).await;
     let west = &world.west;
     west.start("wf", RUN).await;
@@ -134,6 +139,7 @@ async fn a_takeover_applies_a_buffered_activity_result() {
 
 #[tokio::test]
 async fn a_standby_returns_the_buffered_signal_that_the_active_cluster_forgot() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     world.west.start_task("wf", RUN, 2).await;
@@ -163,6 +169,7 @@ async fn a_standby_returns_the_buffered_signal_that_the_active_cluster_forgot() 
 
 #[tokio::test]
 async fn temporal_gets_no_task_for_a_buffered_signal() {
+    simulate();
     let world = World::beside_temporal(1, 1).await;
     world.west.start("wf", RUN).await;
     world.west.start_task("wf", RUN, 2).await;
@@ -178,6 +185,7 @@ async fn temporal_gets_no_task_for_a_buffered_signal() {
 
 #[tokio::test]
 async fn a_request_to_delete_reaches_the_standby_before_the_run_is_deleted() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     world.west.ask(&key("wf", RUN), Terminate::default()).await;
@@ -204,6 +212,7 @@ async fn a_request_to_delete_reaches_the_standby_before_the_run_is_deleted() {
 
 #[tokio::test]
 async fn a_deposed_cluster_repeats_its_own_deletions_for_a_peer_that_missed_tasks() {
+    simulate();
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
     world.west.ask(&key("wf", RUN), Terminate::default()).await;
@@ -221,6 +230,7 @@ async fn a_deposed_cluster_repeats_its_own_deletions_for_a_peer_that_missed_task
 
 #[tokio::test]
 async fn an_interrupted_deletion_is_sent_as_a_deletion() {
+    simulate();
     let world = World::new(1, 1).await;
     let run = key("wf", RUN);
     world.west.start("wf", RUN).await;

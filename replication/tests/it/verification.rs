@@ -13,6 +13,7 @@ use proto_replication::{
 };
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use replication_verify::completeness::{Check, Purpose};
+use scenarios_sim::test_env::{simulate, wall_time};
 use tokio::time::Instant;
 
 use crate::world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until};
@@ -161,6 +162,7 @@ fn findings(result: &Verification) -> Vec<(&str, &str, &str)> {
 
 #[tokio::test]
 async fn a_comparison_reads_only_the_runs_that_changed_since_the_result() {
+    simulate();
     let world = World::new(2, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;
@@ -179,6 +181,7 @@ async fn a_comparison_reads_only_the_runs_that_changed_since_the_result() {
 
 #[tokio::test]
 async fn a_small_namespace_is_compared_in_full() {
+    simulate();
     let world = World::new(2, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -192,6 +195,7 @@ async fn a_small_namespace_is_compared_in_full() {
 
 #[tokio::test]
 async fn a_shard_that_lost_its_log_is_compared_in_full() {
+    simulate();
     let world = World::new(2, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;
@@ -205,6 +209,7 @@ async fn a_shard_that_lost_its_log_is_compared_in_full() {
 /// The target's database went back in time, so its shards were loaded again.
 #[tokio::test]
 async fn a_reloaded_target_is_compared_again_and_gets_the_runs_that_it_lost() {
+    simulate();
     let world = World::new(2, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -224,6 +229,7 @@ async fn a_reloaded_target_is_compared_again_and_gets_the_runs_that_it_lost() {
 
 #[tokio::test]
 async fn a_switchover_flushes_events_that_were_buffered_before_the_result() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     world.west.start_task("wf-0", &run("wf-0"), 2).await;
@@ -240,13 +246,14 @@ async fn a_switchover_flushes_events_that_were_buffered_before_the_result() {
 
 #[tokio::test]
 async fn lag_is_no_finding_but_blocks_a_switchover() {
+    simulate();
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
     let _verifier = world.west.resync();
     wait_for_state(&world, "west", State::Verified).await;
     east.stop().await;
     world.west.signal("wf-0", &run("wf-0"), "late").await;
-    let written = std::time::SystemTime::now();
+    let written = wall_time();
     wait_for_pending(&world, 1).await;
     // This waits for the run for longer than the verification needs to confirm a difference.
     let (_, found) = compare(&world, Purpose::Switchover).await;
@@ -265,6 +272,7 @@ async fn lag_is_no_finding_but_blocks_a_switchover() {
 
 #[tokio::test]
 async fn a_run_that_only_the_standby_has_is_reported_and_not_repaired() {
+    simulate();
     let world = World::new(1, 2).await;
     let _pulling = replicated(&world).await;
     drop_row(&world.west, "wf-2").await;
@@ -288,6 +296,7 @@ async fn a_run_that_only_the_standby_has_is_reported_and_not_repaired() {
 
 #[tokio::test]
 async fn a_damaged_active_copy_is_reported_and_not_replaced() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     let _verifier = world.west.resync();
@@ -309,6 +318,7 @@ async fn a_damaged_active_copy_is_reported_and_not_replaced() {
 
 #[tokio::test]
 async fn a_requested_pass_finds_a_dropped_row() {
+    simulate();
     let world = World::new(2, 1).await;
     let _pulling = replicated(&world).await;
     configure(&world, 0);
@@ -339,6 +349,7 @@ async fn a_requested_pass_finds_a_dropped_row() {
 
 #[tokio::test]
 async fn the_progress_of_a_pass_ends_at_the_callers_deadline() {
+    simulate();
     // No verifier runs, so the request stays queued.
     let world = World::new(1, 1).await;
     let mut request = tonic::Request::new(VerifyRequest {
@@ -359,6 +370,7 @@ async fn the_progress_of_a_pass_ends_at_the_callers_deadline() {
 
 #[tokio::test]
 async fn the_periodic_pass_finds_a_dropped_row_and_resends_the_run() {
+    simulate();
     let world = World::new(2, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -372,6 +384,7 @@ async fn the_periodic_pass_finds_a_dropped_row_and_resends_the_run() {
 
 #[tokio::test]
 async fn another_worker_resumes_without_a_pass_and_removes_the_result_with_the_namespace() {
+    simulate();
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;
@@ -394,6 +407,7 @@ async fn another_worker_resumes_without_a_pass_and_removes_the_result_with_the_n
 
 #[tokio::test]
 async fn a_temporal_cluster_is_verified_but_compared_in_full_for_a_switchover() {
+    simulate();
     let world = World::beside_temporal(2, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -409,6 +423,7 @@ async fn a_temporal_cluster_is_verified_but_compared_in_full_for_a_switchover() 
 
 #[tokio::test]
 async fn a_repair_needs_a_run_and_another_cluster_of_the_namespace() {
+    simulate();
     let world = World::new(1, 1).await;
     for (run_id, from_cluster) in [("", "east"), (RUN, "west"), (RUN, "north"), (RUN, "")] {
         let request = RepairRunRequest {
@@ -430,6 +445,7 @@ async fn a_repair_needs_a_run_and_another_cluster_of_the_namespace() {
 
 #[tokio::test]
 async fn an_older_summary_of_a_run_does_not_hide_its_buffered_signal() {
+    simulate();
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
     east.stop().await;
@@ -453,6 +469,7 @@ async fn an_older_summary_of_a_run_does_not_hide_its_buffered_signal() {
 
 #[tokio::test]
 async fn a_deletion_by_a_former_active_cluster_changes_the_standbys_instance_id() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     let shard = world.east.shard("wf-0").await;
@@ -475,6 +492,7 @@ fn scrubbed_runs(cluster: &Cluster) -> u64 {
 
 #[tokio::test]
 async fn a_lagging_run_that_a_pass_found_is_not_scrubbed_in_every_round() {
+    simulate();
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;
@@ -500,6 +518,7 @@ async fn a_lagging_run_that_a_pass_found_is_not_scrubbed_in_every_round() {
 
 #[tokio::test]
 async fn a_failover_makes_the_result_stale_until_the_next_round() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -517,6 +536,7 @@ async fn a_failover_makes_the_result_stale_until_the_next_round() {
 
 #[tokio::test]
 async fn a_comparison_names_a_different_namespace_of_the_same_name() {
+    simulate();
     let world = World::new(1, 1).await;
     let mut other = namespace("east", 2);
     other.id = "another-id".into();

@@ -24,10 +24,11 @@ use cluster_core::{
 };
 use cluster_history::HostAdmin;
 use cluster_membership::{Member, Membership, Role, Roster};
-use cluster_rpc::{ChannelOptions, Channels, ReplicationClient, Security};
-use cluster_runtime::{
-    Clock, Env, Metrics, Random, Settings, SystemClock, Tasks, network::SystemNetwork,
+use cluster_rpc::{
+    ChannelOptions, Channels, ReplicationClient, Security,
+    serve::{Listener, ServeOptions},
 };
+use cluster_runtime::{Clock, Metrics, Random, Settings, SharedClock, Tasks};
 use cluster_shard::{
     CurrentChange, CurrentRecord, ReadError, Shard, Shards, ShardsDeps, ShardsOptions, TaskDlq, Txn,
 };
@@ -64,10 +65,10 @@ use replication_verify::{
     results::VerificationStore,
     resync::{self, ResyncDeps},
 };
+use scenarios_sim::test_env::env;
 use schema_conformance::memory_store;
 use schema_store::{memory::MemoryStore, shard::ShardStore};
-use tokio::net::TcpListener;
-use tonic::transport::{Server, server::TcpIncoming};
+use tonic::service::Routes;
 
 use crate::faults::Faults;
 
@@ -99,12 +100,14 @@ pub struct Cluster {
 }
 
 /// A wall clock that can be set wrong.
-#[derive(Default)]
-struct Skewed(AtomicI64);
+struct Skewed {
+    correct: SharedClock,
+    skew_nanos: AtomicI64,
+}
 
 impl Clock for Skewed {
     fn now_nanos(&self) -> i64 {
-        SystemClock.now_nanos() + self.0.load(Ordering::SeqCst)
+        self.correct.now_nanos() + self.skew_nanos.load(Ordering::SeqCst)
     }
 }
 
@@ -145,22 +148,34 @@ pub fn namespace(active: &str, version: i64) -> Namespace {
     }
 }
 
+/// Opens a port on the test's network.
+pub async fn listen() -> Listener {
+    let any = ([127, 0, 0, 1], 0).into();
+    let options = ServeOptions::public();
+    Listener::bind(&env().network, any, None, options)
+        .await
+        .unwrap()
+}
+
 async fn cluster(
-    listener: TcpListener,
+    listener: Listener,
     own: ClusterInfo,
     other: ClusterInfo,
     is_temporal: bool,
 ) -> Cluster {
-    let at = listener.local_addr().unwrap();
+    let at = listener.address();
     let tasks = Tasks::new(own.name.to_string());
     let settings = Settings::new();
     let (rows, metrics) = (memory_store(), Metrics::new());
     let mut store = rows.store();
     let faults = Faults::before(&mut store);
     let shard_store = store.shard.clone();
-    let clock = Arc::new(Skewed::default());
+    let clock = Arc::new(Skewed {
+        correct: env().clock,
+        skew_nanos: AtomicI64::new(0),
+    });
     let own_clock = clock.clone();
-    let env = Env::system().with_clock(clock);
+    let env = env().with_clock(clock);
     let membership = Membership::alone(Member {
         id: own.name.to_string(),
         gossip: at,
@@ -206,7 +221,7 @@ async fn cluster(
         env.clone(),
     );
     let channels = Channels::new(
-        SystemNetwork::shared(),
+        env.network.clone(),
         Security::Plain,
         ChannelOptions::between_clusters(),
     );
@@ -266,14 +281,11 @@ async fn cluster(
         tasks: tasks.child("extension"),
         warnings: Arc::new(Vec::new),
     });
-    tokio::spawn(
-        Server::builder()
-            .add_service(AdminServiceServer::from_arc(host.clone()))
-            .add_optional_service(
-                (!is_temporal).then(|| ReplicationExtensionServiceServer::from_arc(extension)),
-            )
-            .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true))),
-    );
+    let mut routes = Routes::new(AdminServiceServer::from_arc(host.clone()));
+    if !is_temporal {
+        routes = routes.add_service(ReplicationExtensionServiceServer::from_arc(extension));
+    }
+    listener.serve(&tasks, "frontend", routes);
     let dlq_service = DlqService::new(DlqServiceDeps {
         queues: store.queue.clone(),
         clusters,
@@ -317,9 +329,9 @@ impl World {
     }
 
     async fn of(west: i32, east: i32, is_temporal: bool) -> Self {
-        let bind = || TcpListener::bind("127.0.0.1:0");
-        let (at_west, at_east) = (bind().await.unwrap(), bind().await.unwrap());
-        let address = |l: &TcpListener| l.local_addr().unwrap().to_string();
+        let at_west = listen().await;
+        let at_east = listen().await;
+        let address = |l: &Listener| l.address().to_string();
         let west_info = info("west", 1, west, address(&at_west));
         let east_info = info("east", 2, east, address(&at_east));
         Self {
@@ -378,7 +390,7 @@ impl Cluster {
             membership: self.membership.clone(),
             replication: self.client.clone(),
             dead_letters: self.dlq.clone(),
-            clock: SystemClock::shared(),
+            clock: env().clock,
             settings: Settings::new(),
             metrics: Metrics::new(),
             tasks: tasks.clone(),
@@ -400,7 +412,7 @@ impl Cluster {
             shards: self.client.clone(),
             registry: self.registry.clone(),
             store: self.verifications.clone(),
-            env: Env::system(),
+            env: env(),
             settings: self.settings.clone(),
             metrics: Metrics::new(),
             tasks: tasks.clone(),
@@ -410,7 +422,9 @@ impl Cluster {
 
     /// Sets the clock wrong by so many milliseconds.
     pub fn skew(&self, millis: i64) {
-        self.clock.0.store(millis * 1_000_000, Ordering::SeqCst);
+        self.clock
+            .skew_nanos
+            .store(millis * 1_000_000, Ordering::SeqCst);
     }
 
     /// Runs of this workflow hold garbage from now on, and nothing of them is in memory.
@@ -654,8 +668,11 @@ pub fn key(workflow: &str, run: &str) -> RunKey {
 /// Waits for a condition, for at most as long as a broken test may take.
 pub async fn until<F: Future<Output = bool>>(what: &str, mut check: impl FnMut() -> F) {
     let waiting = async {
+        // A check can cost more CPU than the work that it waits for, so long waits check less often.
+        let mut pause = Duration::from_millis(5);
         while !check().await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            tokio::time::sleep(pause).await;
+            pause = (pause * 3 / 2).min(Duration::from_millis(50));
         }
     };
     tokio::time::timeout(Duration::from_secs(20), waiting)

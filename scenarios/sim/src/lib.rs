@@ -15,6 +15,7 @@ mod panics;
 mod replicated;
 mod server;
 mod store;
+pub mod test_env;
 mod trace;
 mod watchdog;
 mod witness;

@@ -53,6 +53,21 @@ impl Simulation {
         }
     }
 
+    /// Returns the environment of a process that the caller starts and stops itself.
+    pub fn env(&self, name: &str) -> Env {
+        self.env_of(&self.0.hub.host(name), Arc::new(self.clock()))
+    }
+
+    fn env_of(&self, host: &Arc<Host>, clock: Arc<HostClock>) -> Env {
+        Env {
+            clock,
+            network: host.network(),
+            random: Random::seeded(self.random().number()),
+            is_simulated: true,
+            release: Arc::new(proto_ids::Release::current("")),
+        }
+    }
+
     /// An empty disk.
     pub fn disk(&self) -> Disk {
         Disk::new(self.0.random.clone())
@@ -80,13 +95,7 @@ impl Server {
             }
         };
         let host = self.simulation.0.hub.host(&self.plan.name);
-        let env = Env {
-            clock: self.clock.clone(),
-            network: host.network(),
-            random: Random::seeded(self.simulation.random().number()),
-            is_simulated: true,
-            release: Arc::new(proto_ids::Release::current("")),
-        };
+        let env = self.simulation.env_of(&host, self.clock.clone());
         let store = NodeStore::Given(self.disk.store_of(&host));
         let state = Arc::new(Mutex::new(State::Starting));
         let (starting, life) = (state.clone(), host.life().clone());

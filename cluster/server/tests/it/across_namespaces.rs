@@ -6,6 +6,7 @@ use proto_messages::temporal::api::{
     operatorservice::v1::DeleteNamespaceRequest,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Request};
 
 use crate::{
@@ -39,6 +40,7 @@ fn starting_a_child(
 
 #[tokio::test]
 async fn a_parent_learns_that_its_child_went_with_its_namespace() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let values = [
         ("system.enableCrossNamespaceCommands", "true"),
@@ -98,6 +100,7 @@ async fn a_parent_learns_that_its_child_went_with_its_namespace() {
 
 #[tokio::test]
 async fn a_worker_needs_rights_there_and_the_setting() {
+    simulate();
     fn by<T>(token: &str, message: T) -> Request<T> {
         let mut request = within(message, 30_000);
         request

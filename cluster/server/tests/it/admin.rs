@@ -14,12 +14,14 @@ use proto_messages::temporal::{
     server::api::taskqueue::v1::TaskQueuePartition,
 };
 use proto_replication::temporal::server::api::adminservice::v1::*;
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::{authorization::call, cluster::*};
 
 #[tokio::test]
 async fn a_run_is_the_same_after_its_state_is_rebuilt_and_its_shard_closed() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     let task = west.first_task("a").await;
@@ -112,6 +114,7 @@ async fn a_run_is_the_same_after_its_state_is_rebuilt_and_its_shard_closed() {
 
 #[tokio::test]
 async fn a_backlog_is_read_in_pages_and_outlives_its_partition() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     for (id, tasks) in [("a", 1), ("b", 2), ("c", 3)] {
@@ -181,6 +184,7 @@ async fn a_backlog_is_read_in_pages_and_outlives_its_partition() {
 
 #[tokio::test]
 async fn a_run_is_imported_whole_or_not_at_all_and_goes_on() {
+    simulate();
     let (west, east) = (start("west", |_| {}).await, start("east", |_| {}).await);
     register(&west, "orders", &[]).await;
     register(&east, "orders", &[]).await;
@@ -238,6 +242,7 @@ async fn a_run_is_imported_whole_or_not_at_all_and_goes_on() {
 
 #[tokio::test]
 async fn a_job_makes_tasks_anew_whatever_room_there_is_for_those_of_users() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let no_room = [("frontend.MaxConcurrentBatchOperationPerNamespace", "0")];
     let west = start("west", |config| {
@@ -294,6 +299,7 @@ async fn run_timeouts(cluster: &Cluster) -> Vec<RemoveTaskRequest> {
 
 #[tokio::test]
 async fn a_timer_is_removed_when_it_is_near() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     for (id, seconds) in [("near", 45), ("far", 3_600)] {
@@ -337,6 +343,7 @@ async fn a_timer_is_removed_when_it_is_near() {
 
 #[tokio::test]
 async fn what_is_only_refused_says_why() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     // All of the public ones have their namespace in the first field.

@@ -20,6 +20,7 @@ use proto_messages::{
     },
 };
 use proto_replication::temporal::server::api::adminservice::v1 as admin;
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Status};
 
 use crate::cluster::{Cluster, pair, poll_request, start_request, stop, within};
@@ -122,6 +123,7 @@ async fn complete(
 
 #[tokio::test]
 async fn attributes_have_names_for_clients_and_fields_for_clusters() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     for (name, kind) in [("Region", Type::Keyword), ("Amount", Type::Int)] {
         for _ in 0..2 {

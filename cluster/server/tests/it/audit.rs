@@ -25,6 +25,7 @@ use proto_services::meridian::{
     audit::v1::audit_service_client::AuditServiceClient,
     replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
 };
+use scenarios_sim::test_env::simulate;
 use schema_store::{
     Store,
     memory::MemoryStore,
@@ -83,6 +84,7 @@ fn only<'a>(entries: &'a [Entry], what: &str) -> (&'a Entry, &'a Entry) {
 
 #[tokio::test]
 async fn a_failover_is_told_in_both_clusters() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let to_east = UpdateNamespaceRequest {
         namespace: "orders".into(),
@@ -132,6 +134,7 @@ async fn a_failover_is_told_in_both_clusters() {
 
 #[tokio::test]
 async fn what_is_refused_changes_nothing_and_is_told() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     let delete = operator::DeleteNamespaceRequest {
@@ -169,6 +172,7 @@ impl Observer for NoEntries {
 
 #[tokio::test]
 async fn without_its_entry_nothing_is_done() {
+    simulate();
     let trouble = Arc::new(NoEntries(AtomicBool::new(false)));
     let store = observed(MemoryStore::new().store(), trouble.clone());
     let west = start_on("west", store).await;
@@ -204,6 +208,7 @@ impl Observer for Hangs {
 
 #[tokio::test]
 async fn a_kill_between_entry_and_action_leaves_the_entry_and_a_whole_log() {
+    simulate();
     let (store, hangs) = (
         MemoryStore::new().store(),
         Arc::new(Hangs(Default::default())),
@@ -231,6 +236,7 @@ async fn a_kill_between_entry_and_action_leaves_the_entry_and_a_whole_log() {
 
 #[tokio::test]
 async fn the_log_outlives_its_cluster_as_far_as_others_may_know_it() {
+    simulate();
     let west = start_with_worker("west", |_| {}).await;
     let east = start_with_worker("east", |_| {}).await;
     west.connect(&east).await;
@@ -281,6 +287,7 @@ async fn the_log_outlives_its_cluster_as_far_as_others_may_know_it() {
 /// A refusal by the authorizer is counted, and told when the call would have administered something.
 #[tokio::test]
 async fn callers_without_permission_are_counted_and_told() {
+    simulate();
     let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
     let west = authorized(&issuer, folder.path()).await;
     let admin = "/temporal.server.api.adminservice.v1.AdminService";

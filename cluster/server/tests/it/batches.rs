@@ -11,6 +11,7 @@ use proto_messages::temporal::api::{
     },
     workflowservice::v1::{self as api, start_batch_operation_request::Operation},
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::cluster::{Cluster, register, start, start_request, stop, until};
@@ -64,6 +65,7 @@ async fn listed(west: &Cluster, count: usize, state: State) -> Vec<(String, Type
 
 #[tokio::test]
 async fn a_job_acts_on_what_a_query_finds_and_is_described_and_listed() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &["west"]).await;
     let mut client = west.workflows();
@@ -135,6 +137,7 @@ async fn a_job_acts_on_what_a_query_finds_and_is_described_and_listed() {
 
 #[tokio::test]
 async fn one_job_runs_at_a_time_until_it_is_stopped() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &["west"]).await;
     let mut client = west.workflows();
@@ -186,6 +189,7 @@ async fn one_job_runs_at_a_time_until_it_is_stopped() {
 
 #[tokio::test]
 async fn what_no_workflow_could_take_is_refused_at_once() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &["west"]).await;
     let with = |operation| api::StartBatchOperationRequest {

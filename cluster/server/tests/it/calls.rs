@@ -17,6 +17,7 @@ use proto_messages::temporal::api::{
     workflowservice::v1 as api,
 };
 use proto_replication::temporal::server::api::adminservice::v1 as admin;
+use scenarios_sim::test_env::simulate;
 use schema_store::namespace::NamespaceRecord;
 use tonic::Code;
 
@@ -26,6 +27,7 @@ use crate::cluster::{
 
 #[tokio::test]
 async fn what_every_sdk_asks_first() {
+    simulate();
     let west = start("west", |_| {}).await;
     let info = west
         .workflows()
@@ -83,6 +85,7 @@ async fn what_every_sdk_asks_first() {
 
 #[tokio::test]
 async fn calls_are_refused_as_clients_expect() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let mut client = west.workflows();
     let missing = api::StartWorkflowExecutionRequest {
@@ -194,6 +197,7 @@ async fn calls_are_refused_as_clients_expect() {
 
 #[tokio::test]
 async fn namespaces_and_clusters_are_told() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let list = api::ListNamespacesRequest {
         page_size: 1,
@@ -319,6 +323,7 @@ async fn namespaces_and_clusters_are_told() {
 
 #[tokio::test]
 async fn with_too_much_in_flight_starts_are_refused_and_polls_and_completions_go_on() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let dynamic = DynamicConfig {
         path: folder.path().join("settings.yaml"),
@@ -372,6 +377,7 @@ async fn with_too_much_in_flight_starts_are_refused_and_polls_and_completions_go
 
 #[tokio::test]
 async fn where_starts_use_up_the_rate_what_workers_answer_is_taken() {
+    simulate();
     let dir = tempfile::tempdir().unwrap();
     let dynamic = DynamicConfig {
         path: dir.path().join("dynamic.yaml"),

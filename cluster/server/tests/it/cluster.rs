@@ -4,7 +4,6 @@
 use std::{path::Path, time::Duration};
 
 use cluster_rpc::{ChannelOptions, Channels, Security};
-use cluster_runtime::{Env, network::SystemNetwork};
 use cluster_server::{
     Node, NodeStore, Role,
     config::{self, HttpConfig, NodeConfig},
@@ -31,6 +30,7 @@ use proto_services::temporal::{
     },
     server::api::adminservice::v1::admin_service_client::AdminServiceClient,
 };
+use scenarios_sim::test_env::env;
 use schema_store::{Store, memory::MemoryStore};
 use tonic::transport::Channel;
 
@@ -131,7 +131,7 @@ async fn serve<const N: usize>(
     roles: [Role; N],
 ) -> Cluster {
     let given = NodeStore::Given(store.clone());
-    let node = Node::start(Env::system(), given, config, &roles.into()).await;
+    let node = Node::start(env(), given, config, &roles.into()).await;
     let node = node.unwrap();
     let address = node.address(Role::Frontend).unwrap().to_string();
     Cluster {
@@ -144,8 +144,12 @@ async fn serve<const N: usize>(
 }
 
 pub fn channel(to: &str, security: Security) -> Channel {
-    let options = ChannelOptions::between_clusters();
-    let channels = Channels::new(SystemNetwork::shared(), security, options);
+    let env = env();
+    let options = ChannelOptions {
+        is_simulated: env.is_simulated,
+        ..ChannelOptions::between_clusters()
+    };
+    let channels = Channels::new(env.network, security, options);
     channels.get(to).unwrap()
 }
 
@@ -170,8 +174,11 @@ pub async fn stop(clusters: impl IntoIterator<Item = Cluster>) {
 /// Waits for a condition.
 pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waits = async {
+        // A check can cost more CPU than the work that it waits for, so long waits check less often.
+        let mut pause = Duration::from_millis(10);
         while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(pause).await;
+            pause = (pause * 3 / 2).min(Duration::from_millis(250));
         }
     };
     let waited = tokio::time::timeout(Duration::from_secs(30), waits).await;

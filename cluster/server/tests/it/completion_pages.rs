@@ -3,12 +3,14 @@
 use proto_messages::temporal::api::{
     enums::v1::WorkflowExecutionStatus, workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::cluster::{activity, register, settings, start, stop};
 
 #[tokio::test]
 async fn pages_count_once_and_in_order_within_their_limits() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let values = [
         ("history.enableWorkflowTaskCompletionPagination", "true"),

@@ -10,6 +10,7 @@ use proto_replication::temporal::server::api::adminservice::v1::{
     StreamWorkflowReplicationMessagesRequest,
     stream_workflow_replication_messages_response::Attributes,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::{Request, codec::CompressionEncoding::Gzip};
 
 use crate::cluster::{Cluster, SHARDS, pair, start_request, stop, within};
@@ -43,6 +44,7 @@ async fn stream_uses_gzip(frontend: &Cluster, shard: ShardId, accept_gzip: bool)
 
 #[tokio::test]
 async fn a_replication_stream_uses_gzip_if_accepted_also_through_a_separate_frontend() {
+    simulate();
     let (west, east) = pair(|config| config.membership.alone = false).await;
     let payload = Payload {
         data: vec![b'x'; 10_000].into(),

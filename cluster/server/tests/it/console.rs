@@ -4,10 +4,8 @@ use proto_failover::meridian::failover::v1::{ListOperationsRequest, Outcome};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use scenarios_sim::test_env::{env, simulate};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
 use crate::{
@@ -36,8 +34,8 @@ impl Response {
 }
 
 async fn send(cluster: &Cluster, first_line: &str, headers: &str, body: &str) -> Response {
-    let port = cluster.node.http_address().unwrap().port();
-    let mut socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    let address = format!("127.0.0.1:{}", cluster.node.http_address().unwrap().port());
+    let mut socket = env().network.connect(&address).await.unwrap();
     let host = match headers.contains("Host:") {
         true => "",
         false => "Host: localhost\r\n",
@@ -47,6 +45,7 @@ async fn send(cluster: &Cluster, first_line: &str, headers: &str, body: &str) ->
         "{first_line} HTTP/1.1\r\n{host}Connection: close\r\nContent-Length: {length}\r\n{headers}\r\n{body}"
     );
     socket.write_all(request.as_bytes()).await.unwrap();
+    socket.flush().await.unwrap();
     let mut response = String::new();
     socket.read_to_string(&mut response).await.unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
@@ -272,6 +271,7 @@ async fn a_public_port_without_authentication_explains_itself() {
 
 #[tokio::test]
 async fn plots_have_history_when_first_opened() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     // Polling the page would take samples itself. The sampler takes one every 10 s.
     tokio::time::sleep(std::time::Duration::from_secs(25)).await;

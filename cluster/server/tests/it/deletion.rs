@@ -6,6 +6,7 @@ use cluster_server::config::DynamicConfig;
 use proto_messages::temporal::api::{
     operatorservice::v1::DeleteNamespaceRequest, workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use schema_store::{
     task_queue::TaskQueueKey,
     visibility::{VisibilityRecord, VisibilityWrite, query::Query},
@@ -49,6 +50,7 @@ async fn id_of(west: &Cluster, name: &str) -> Result<String, Code> {
 
 #[tokio::test]
 async fn a_deleted_namespace_leaves_its_name_at_once_and_its_runs_soon() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let west = west(&folder).await;
     register(&west, "orders", &["west"]).await;
@@ -113,6 +115,7 @@ async fn a_deleted_namespace_leaves_its_name_at_once_and_its_runs_soon() {
 
 #[tokio::test]
 async fn what_cannot_be_deleted_says_why() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let west = west(&folder).await;
     register(&west, "kept", &["west"]).await;
@@ -151,6 +154,7 @@ async fn what_cannot_be_deleted_says_why() {
 
 #[tokio::test]
 async fn a_record_stays_for_its_delay_after_all_else_has_gone() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let west = west(&folder).await;
     register(&west, "orders", &["west"]).await;

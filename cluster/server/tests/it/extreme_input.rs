@@ -32,12 +32,14 @@ use proto_messages::{
 };
 use proto_replication::meridian::replication::v1::{CompareRunsRequest, GetVerificationRequest};
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, codec::CompressionEncoding::Gzip};
 
 use crate::cluster::{pair, poll_request, start_request, stop, within};
 
 #[tokio::test]
 async fn a_task_with_a_nan_fairness_weight_is_delivered() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let start = api::StartWorkflowExecutionRequest {
         priority: Some(Priority {
@@ -55,6 +57,7 @@ async fn a_task_with_a_nan_fairness_weight_is_delivered() {
 
 #[tokio::test]
 async fn only_bulk_calls_may_exceed_4_mib_after_decompression() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let large = || "x".repeat(4 << 20);
     let mut extension =
@@ -86,6 +89,7 @@ async fn only_bulk_calls_may_exceed_4_mib_after_decompression() {
 
 #[tokio::test]
 async fn embedded_messages_have_at_most_100_000_elements() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let payloads = |count| Payloads {
         payloads: vec![Payload::default(); count],
@@ -144,6 +148,7 @@ async fn embedded_messages_have_at_most_100_000_elements() {
 /// JSON cannot show a duration whose parts have different signs, so the run could not be archived.
 #[tokio::test]
 async fn a_malformed_retry_delay_is_stored_as_zero() {
+    simulate();
     fn message<M: Name>(body: &M) -> Message {
         Message {
             id: M::NAME.into(),

@@ -1,6 +1,6 @@
 //! What a client sees when its namespace is active elsewhere, or becomes so.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster_rpc::status;
 use cluster_server::config::RedirectionPolicy;
@@ -9,6 +9,8 @@ use proto_messages::temporal::api::{
     errordetails::v1::{NamespaceNotActiveFailure, NamespaceUnavailableFailure},
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
+use tokio::time::Instant;
 use tonic::Code;
 
 use crate::cluster::{BEING_SERVED, Cluster, pair, poll_request, start_request, stop, within};
@@ -25,6 +27,7 @@ async fn started_by(cluster: &Cluster, workflow_id: &str) -> String {
 
 #[tokio::test]
 async fn a_start_on_the_passive_side_is_passed_on() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let run = started_by(&east, "a").await;
     assert_eq!(west.runs().await, [run.as_str()]);
@@ -65,6 +68,7 @@ async fn a_start_on_the_passive_side_is_passed_on() {
 
 #[tokio::test]
 async fn a_dead_active_side_is_told_as_such_and_left_by_a_failover() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     stop([west]).await;
     let refused = east
@@ -97,6 +101,7 @@ async fn a_dead_active_side_is_told_as_such_and_left_by_a_failover() {
 
 #[tokio::test]
 async fn without_forwarding_the_passive_side_says_so() {
+    simulate();
     let (west, east) = pair(|config| config.redirection = RedirectionPolicy::Noop).await;
     let refused = east
         .workflows()
@@ -111,6 +116,7 @@ async fn without_forwarding_the_passive_side_says_so() {
 
 #[tokio::test]
 async fn a_shard_that_knows_of_the_failover_first_is_believed() {
+    simulate();
     let (west, east) = pair(|config| config.membership.alone = false).await;
     let (at_west, at_east) = (west.another_frontend().await, east.another_frontend().await);
     // The frontend that is called hears of it later than the shards of its cluster. In the other cluster the process
@@ -124,6 +130,7 @@ async fn a_shard_that_knows_of_the_failover_first_is_believed() {
 
 #[tokio::test]
 async fn a_call_outlives_the_time_in_which_the_clusters_disagree() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     west.fail_over_to("east").await;
     // East has not heard of it: both sides point at the other.
@@ -151,6 +158,7 @@ async fn a_call_outlives_the_time_in_which_the_clusters_disagree() {
 
 #[tokio::test]
 async fn a_parked_poll_follows_the_failover() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let mut client = west.workflows();
     let poll = tokio::spawn(async move {
@@ -172,6 +180,7 @@ async fn a_parked_poll_follows_the_failover() {
 
 #[tokio::test]
 async fn a_poll_without_forwarding_ends_empty_when_its_side_becomes_passive() {
+    simulate();
     let (west, east) = pair(|config| config.redirection = RedirectionPolicy::Noop).await;
     let mut client = west.workflows();
     let poll = tokio::spawn(async move {
@@ -189,6 +198,7 @@ async fn a_poll_without_forwarding_ends_empty_when_its_side_becomes_passive() {
 /// A frontend of another cluster has not heard yet that the namespace is active there again.
 #[tokio::test]
 async fn a_poll_that_came_over_for_nothing_is_soon_sent_back() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let mut poll = within(poll_request(), 30_000);
     let came_over = "true".parse().unwrap();
@@ -203,6 +213,7 @@ async fn a_poll_that_came_over_for_nothing_is_soon_sent_back() {
 
 #[tokio::test]
 async fn a_hand_over_looks_like_latency() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     west.hold(true).await;
     let short = within(start_request("a"), 400);

@@ -11,12 +11,13 @@ mod readiness;
 mod records;
 mod stuck_run;
 
-use std::{process::ExitCode, time::SystemTime};
+use std::process::ExitCode;
 
 use cluster_cli::{Inside, run_inside};
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution, workflowservice::v1::DeleteWorkflowExecutionRequest,
 };
+use scenarios_sim::test_env::wall_time;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -43,7 +44,7 @@ async fn printed_as(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
         channel: cluster.channel.clone(),
         others: Default::default(),
         said,
-        now: Box::new(SystemTime::now),
+        now: Box::new(wall_time),
     };
     let line = format!("{line} --identity ann");
     let code = run_inside(line.split(' ').map(str::to_owned), inside).await;

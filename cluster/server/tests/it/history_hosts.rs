@@ -10,6 +10,7 @@ use proto_messages::temporal::{
     api::common::v1::WorkflowExecution, server::api::enums::v1::HealthState as State,
 };
 use proto_replication::temporal::server::api::adminservice::v1::*;
+use scenarios_sim::test_env::simulate;
 use schema_store::{
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},
@@ -48,6 +49,7 @@ async fn is(cluster: &Cluster, state: State, hosts: &[State]) -> DeepHealthCheck
 
 #[tokio::test]
 async fn health_follows_the_store_and_the_shards_which_are_tried_until_they_come() {
+    simulate();
     let failing = Arc::new(Failing::default());
     let west = start_on(
         "west",
@@ -73,6 +75,7 @@ async fn health_follows_the_store_and_the_shards_which_are_tried_until_they_come
 
 #[tokio::test]
 async fn a_host_is_found_by_its_address_a_shard_or_a_workflow() {
+    simulate();
     let first = start("west", |config| config.membership.alone = false).await;
     register(&first, "orders", &[]).await;
     let second = first.another_history_host().await;

@@ -3,11 +3,9 @@
 use certs::issue::{Leaf, issue};
 use cluster_rpc::{Security, web::WebClient};
 use cluster_runtime::network::SystemNetwork;
+use scenarios_sim::test_env::env;
 use serde_json::{Value, json};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tower::ServiceExt;
 
 use crate::{
@@ -19,12 +17,13 @@ use crate::{
 /// The status and the body of a call.
 async fn call(cluster: &Cluster, first_line: &str, headers: &str, body: &str) -> (u16, String) {
     let at = cluster.node.http_address().unwrap();
-    let mut socket = TcpStream::connect(at).await.unwrap();
+    let mut socket = env().network.connect(&at.to_string()).await.unwrap();
     let request = format!(
         "{first_line} HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\nContent-Length: {}\r\n{headers}\r\n{body}",
         body.len()
     );
     socket.write_all(request.as_bytes()).await.unwrap();
+    socket.flush().await.unwrap();
     let mut answer = String::new();
     socket.read_to_string(&mut answer).await.unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();

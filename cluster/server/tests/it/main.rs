@@ -1,4 +1,5 @@
-//! Clusters as clients, operators and peer clusters see them: real nodes on real sockets, each over a store in memory.
+//! Clusters as clients, operators and peer clusters see them: real nodes, each over a store in memory.
+//! Most tests run on the simulator's clock and network; see [`scenarios_sim::test_env`].
 
 mod across_namespaces;
 mod admin;

@@ -1,9 +1,12 @@
 //! The replication streams between Meridian clusters share one gRPC stream.
 
+use scenarios_sim::test_env::simulate;
+
 use crate::cluster::{register, settings, start_request, start_with_worker, stop, until};
 
 #[tokio::test]
 async fn more_shards_replicate_than_a_connection_has_streams() {
+    simulate();
     for has_separate_frontend in [false, true] {
         let folder = tempfile::tempdir().unwrap();
         let limited = settings(folder.path(), &[("frontend.maxConcurrentStreams", "3")]);

@@ -4,6 +4,7 @@ use cluster_runtime::Random;
 use namespaces::{clusters::restored, rules::OwnCluster};
 use proto_replication::meridian::replication::v1::{GetReplicationStatusRequest, TallyRequest};
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
+use scenarios_sim::test_env::simulate;
 use schema_store::memory::MemoryStore;
 
 use crate::cluster::{Cluster, start, start_on, start_with_worker, stop, until};
@@ -30,6 +31,7 @@ async fn replace(west: Cluster, by: &MemoryStore, east: &Cluster) -> Cluster {
 
 #[tokio::test]
 async fn an_old_copy_is_refused_until_the_original_is_back_or_it_is_declared() {
+    simulate();
     let original = MemoryStore::new();
     let west = start_on("west", original.store()).await;
     let east = start_with_worker("east", |_| {}).await;
@@ -73,6 +75,7 @@ async fn an_old_copy_is_refused_until_the_original_is_back_or_it_is_declared() {
 
 #[tokio::test]
 async fn a_count_never_falls_and_one_that_is_behind_stays_so() {
+    simulate();
     let (west, east) = (start("west", |_| {}).await, start("east", |_| {}).await);
     west.connect(&east).await;
     let id = west.node.clusters().current().cluster_id.clone();

@@ -16,6 +16,7 @@ use proto_messages::temporal::api::{
     },
 };
 use proto_messages::{Wire, meridian::history::v1::ContextMetadata};
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::cluster::{
@@ -24,6 +25,7 @@ use crate::cluster::{
 
 #[tokio::test]
 async fn operations_on_activities_say_what_they_lack() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &["west"]).await;
     let mut client = west.workflows();
@@ -88,6 +90,7 @@ async fn operations_on_activities_say_what_they_lack() {
 /// Pausing is off by default, and clients are told. While a run is paused it is open, takes signals, and gives no answers.
 #[tokio::test]
 async fn a_workflow_is_paused_where_that_is_on() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let dynamic = DynamicConfig {
         path: folder.path().join("settings.yaml"),
@@ -193,6 +196,7 @@ async fn a_workflow_is_paused_where_that_is_on() {
 
 #[tokio::test]
 async fn a_task_queue_is_configured_and_described() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &["west"]).await;
     let mut client = west.workflows();
@@ -267,6 +271,7 @@ async fn a_task_queue_is_configured_and_described() {
 /// A rate that is set is not yet one that is active; and each task is measured by its kind and by the way that it came.
 #[tokio::test]
 async fn a_queue_tells_its_traffic_and_whether_a_rate_holds_it_up() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &["west"]).await;
     let task = west.first_task("a").await;
@@ -350,6 +355,7 @@ async fn a_queue_tells_its_traffic_and_whether_a_rate_holds_it_up() {
 
 #[tokio::test]
 async fn trailers_tell_what_a_call_was_about_where_that_is_on() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let dynamic = settings(
         folder.path(),

@@ -6,6 +6,7 @@ use cluster_server::config::NodeConfig;
 use futures::future::{Either, join_all, select};
 use proto_messages::temporal::api::{common::v1::Priority, workflowservice::v1 as api};
 use proto_replication::temporal::server::api::adminservice::v1::GetTaskQueueUserDataRequest;
+use scenarios_sim::test_env::simulate;
 use tokio::sync::mpsc;
 
 use crate::cluster::*;
@@ -56,6 +57,7 @@ async fn polled(cluster: &Cluster) -> String {
 
 #[tokio::test]
 async fn a_busy_queue_uses_every_host() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let hosts = hosts(folder.path()).await;
     let (got, mut gotten) = mpsc::unbounded_channel();
@@ -87,6 +89,7 @@ async fn a_busy_queue_uses_every_host() {
 
 #[tokio::test]
 async fn a_backlog_has_one_order_however_many_partitions_there_are() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let hosts = hosts(folder.path()).await;
     for priority_key in [5, 2, 4, 1, 3] {
@@ -112,6 +115,7 @@ async fn a_backlog_has_one_order_however_many_partitions_there_are() {
 
 #[tokio::test]
 async fn a_backlog_stays_when_fairness_is_switched_on_and_off() {
+    simulate();
     let mut west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     for (n, id) in (1..).zip(["a1", "a2", "a3", "a4", "b1", "b2"]) {
@@ -140,6 +144,7 @@ async fn a_backlog_stays_when_fairness_is_switched_on_and_off() {
 
 #[tokio::test]
 async fn every_host_knows_what_a_queue_is_configured_with() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let hosts = hosts(folder.path()).await;
     let update = api::UpdateTaskQueueConfigRequest {

@@ -13,6 +13,7 @@ use proto_messages::temporal::api::{
     errordetails::v1::ResourceExhaustedFailure,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -53,6 +54,7 @@ async fn ask(cluster: &Cluster, rpc: &str, nth: usize) -> Status {
 
 #[tokio::test]
 async fn every_limit_refuses_with_its_cause_and_scope() {
+    simulate();
     #[rustfmt::skip] // a table
     let limits = [
         ("frontend.rps", START, RpsLimit, System),
@@ -104,6 +106,7 @@ async fn every_limit_refuses_with_its_cause_and_scope() {
 
 #[tokio::test]
 async fn a_replication_stream_keeps_to_its_rate() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let west = start("west", |config| {
         config.cluster.shards = 1;

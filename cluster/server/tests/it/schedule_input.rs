@@ -8,6 +8,7 @@ use proto_messages::temporal::api::{
     },
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Status};
 
 use crate::cluster::{register, start, stop};
@@ -66,6 +67,7 @@ fn assert_rejected<T: std::fmt::Debug>(result: Result<T, Status>, text: &str) {
 
 #[tokio::test]
 async fn malformed_schedule_times_are_rejected() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     let mut client = west.workflows();
@@ -133,6 +135,7 @@ async fn malformed_schedule_times_are_rejected() {
 
 #[tokio::test]
 async fn schedules_need_a_patch_and_their_own_filter_attributes() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     let mut client = west.workflows();

@@ -13,6 +13,7 @@ use proto_messages::temporal::api::{
     workflow::v1::NewWorkflowExecutionInfo,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::cluster::{Cluster, poll_request, register, settings, start, stop};
@@ -87,6 +88,7 @@ async fn listed(west: &Cluster, query: &str, count: usize) -> Vec<String> {
 
 #[tokio::test]
 async fn schedules_are_made_found_changed_and_deleted() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     let mut client = west.workflows();
@@ -184,6 +186,7 @@ async fn schedules_are_made_found_changed_and_deleted() {
 
 #[tokio::test]
 async fn schedules_start_no_faster_than_their_namespace_may() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let rate = [("worker.schedulerNamespaceStartWorkflowRPS", "1")];
     let west = start("west", |config| {
@@ -191,7 +194,7 @@ async fn schedules_start_no_faster_than_their_namespace_may() {
     })
     .await;
     register(&west, "orders", &[]).await;
-    let begun = std::time::Instant::now();
+    let begun = tokio::time::Instant::now();
     for id in ["a", "b", "c"] {
         let mut request = create(id);
         let action = request.schedule.as_mut().unwrap().action.as_mut().unwrap();

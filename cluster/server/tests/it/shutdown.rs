@@ -10,6 +10,7 @@ use std::{
 
 use futures::{FutureExt, future::BoxFuture};
 use proto_messages::temporal::api::workflowservice::v1 as api;
+use scenarios_sim::test_env::simulate;
 use schema_store::{
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},
@@ -34,6 +35,7 @@ impl Observer for Silent {
 
 #[tokio::test]
 async fn a_node_stops_within_twenty_seconds_while_its_store_is_silent() {
+    simulate();
     let silent = Arc::new(Silent::default());
     let west = start_on("west", observed(MemoryStore::new().store(), silent.clone())).await;
     register(&west, "orders", &[]).await;
@@ -45,7 +47,6 @@ async fn a_node_stops_within_twenty_seconds_while_its_store_is_silent() {
         .await
         .unwrap_err();
 
-    tokio::time::pause();
     let begun = Instant::now();
     let error = west.node.stop().await.unwrap_err();
     assert!(error.to_string().contains("aborted"), "{error}");
@@ -58,6 +59,7 @@ async fn a_node_stops_within_twenty_seconds_while_its_store_is_silent() {
 
 #[tokio::test]
 async fn an_unanswered_query_does_not_block_a_stop() {
+    simulate();
     for stops_frontend_alone in [false, true] {
         let west = start("west", |config| {
             config.membership.alone = !stops_frontend_alone

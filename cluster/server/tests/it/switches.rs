@@ -4,6 +4,7 @@ use proto_messages::{
     Wire,
     temporal::api::{history::v1::History, workflowservice::v1 as api},
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::cluster::*;
@@ -20,6 +21,7 @@ async fn with(key: &str, value: &str) -> (Cluster, tempfile::TempDir) {
 
 #[tokio::test]
 async fn lists_are_ordered_as_asked() {
+    simulate();
     let (west, _folder) = with("system.visibilityDisableOrderByClause", "false").await;
     for id in ["b", "a", "c"] {
         west.workflows()
@@ -53,6 +55,7 @@ async fn lists_are_ordered_as_asked() {
 
 #[tokio::test]
 async fn histories_come_encoded() {
+    simulate();
     let (west, _folder) = with("frontend.sendRawWorkflowHistory", "true").await;
     let task = west.first_task("a").await;
     let request = api::GetWorkflowExecutionHistoryRequest {
@@ -76,6 +79,7 @@ async fn histories_come_encoded() {
 
 #[tokio::test]
 async fn schedules_are_refused() {
+    simulate();
     let (west, _folder) = with("frontend.enableSchedules", "false").await;
     let request = api::CreateScheduleRequest {
         namespace: "orders".into(),

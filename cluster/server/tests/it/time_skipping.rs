@@ -13,6 +13,7 @@ use proto_messages::temporal::api::{
     workflow::v1::WorkflowExecutionOptions,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::{simulate, wall_time};
 use tonic::{Code, Status};
 
 use crate::cluster::*;
@@ -84,7 +85,7 @@ impl Cluster {
     /// By how many hours, rounded, that clock is ahead.
     pub async fn hours_ahead(&self, id: &str) -> i64 {
         let own = self.clock_of(id).await.current_time.unwrap();
-        let wall = prost_types::Timestamp::from(std::time::SystemTime::now());
+        let wall = prost_types::Timestamp::from(wall_time());
         (own.seconds - wall.seconds + 1_800) / 3_600
     }
 
@@ -138,6 +139,7 @@ async fn switched_on() -> (Cluster, tempfile::TempDir) {
 
 #[tokio::test]
 async fn time_is_not_skipped_unless_that_is_switched_on() {
+    simulate();
     let west = start("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     let mut client = west.workflows();
@@ -156,6 +158,7 @@ async fn time_is_not_skipped_unless_that_is_switched_on() {
 
 #[tokio::test]
 async fn a_fast_forward_is_waited_for_across_runs() {
+    simulate();
     let (west, _folder) = switched_on().await;
     let mut client = west.workflows();
     let refused = client.start_workflow_execution(skipping_start("a", Some(0)));
@@ -195,6 +198,7 @@ async fn a_fast_forward_is_waited_for_across_runs() {
 
 #[tokio::test]
 async fn a_child_goes_on_from_the_time_of_its_parent() {
+    simulate();
     let (west, _folder) = switched_on().await;
     let request = api::SignalWithStartWorkflowExecutionRequest {
         namespace: "orders".into(),

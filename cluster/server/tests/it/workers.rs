@@ -3,6 +3,7 @@
 use proto_messages::temporal::api::{
     enums::v1::WorkerStatus, worker::v1::WorkerHeartbeat, workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use crate::cluster::{pair, stop};
@@ -10,6 +11,7 @@ use crate::cluster::{pair, stop};
 /// They tell it to any cluster, and it is known where the namespace is active. The last word comes with their shutdown.
 #[tokio::test]
 async fn workers_are_listed_until_they_shut_down() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let describe = api::DescribeNamespaceRequest {
         namespace: "orders".into(),

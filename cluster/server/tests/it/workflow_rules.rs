@@ -12,6 +12,7 @@ use proto_messages::temporal::api::{
 use proto_replication::temporal::server::api::adminservice::v1::{
     GetNamespaceRequest, get_namespace_request::Attributes,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Status};
 
 use crate::cluster::{Cluster, activity, pair, poll_request, settings, stop, until, within};
@@ -39,6 +40,7 @@ async fn create(cluster: &Cluster, id: &str, predicate: &str) -> Result<(), Stat
 
 #[tokio::test]
 async fn rules_pause_before_an_attempt_and_after_a_failure_beyond_a_failover() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let on = settings(
         folder.path(),

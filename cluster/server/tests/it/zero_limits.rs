@@ -6,6 +6,7 @@ use proto_messages::temporal::api::{
     update::v1 as update,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 
 use crate::cluster::{
     Cluster, activity, poll_request, register, settings, start, start_request, start_with_worker,
@@ -37,6 +38,7 @@ fn child() -> Command {
 
 #[tokio::test]
 async fn a_limit_of_zero_allows_activities_children_and_signals() {
+    simulate();
     for zero in ["0", "-1"] {
         let west = start_with(&[
             ("limit.numPendingActivities.error", zero),
@@ -86,6 +88,7 @@ async fn a_limit_of_zero_allows_activities_children_and_signals() {
 
 #[tokio::test]
 async fn a_limit_of_zero_admits_updates_and_does_not_suggest_continue_as_new() {
+    simulate();
     let west = start_with(&[
         ("history.maxTotalUpdates", "0"),
         ("history.maxInFlightUpdates", "0"),
@@ -130,6 +133,7 @@ async fn a_limit_of_zero_admits_updates_and_does_not_suggest_continue_as_new() {
 
 #[tokio::test]
 async fn replication_works_with_intervals_of_zero() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let keys = [
         "history.ReplicationStreamSyncStatusDuration",

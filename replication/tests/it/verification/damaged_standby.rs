@@ -46,6 +46,7 @@ async fn store_finding(world: &World) {
 
 #[tokio::test]
 async fn a_damaged_standby_copy_is_replaced_automatically() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     let intact = world.west.history(DAMAGED, &run(DAMAGED)).await;
@@ -66,6 +67,7 @@ async fn a_damaged_standby_copy_is_replaced_automatically() {
 
 #[tokio::test]
 async fn damage_that_the_target_has_found_blocks_a_switchover() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -79,6 +81,7 @@ async fn damage_that_the_target_has_found_blocks_a_switchover() {
 
 #[tokio::test]
 async fn a_damaged_copy_of_a_run_that_the_active_cluster_deleted_blocks_no_switchover() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     store_finding(&world).await;
@@ -91,6 +94,7 @@ async fn a_damaged_copy_of_a_run_that_the_active_cluster_deleted_blocks_no_switc
 
 #[tokio::test]
 async fn reporting_known_damage_does_not_scrub_the_run_again() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -104,6 +108,7 @@ async fn reporting_known_damage_does_not_scrub_the_run_again() {
 
 #[tokio::test]
 async fn a_repair_resends_missing_runs_but_not_damaged_copies() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     damage(&world).await;

@@ -7,6 +7,7 @@ use super::*;
 
 #[tokio::test]
 async fn one_call_starts_the_watch_on_the_shards_that_the_host_serves() {
+    simulate();
     let world = World::new(4, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -31,6 +32,7 @@ async fn one_call_starts_the_watch_on_the_shards_that_the_host_serves() {
 
 #[tokio::test]
 async fn few_runs_in_many_shards_are_compared_from_the_stored_result() {
+    simulate();
     let world = World::new(8, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;

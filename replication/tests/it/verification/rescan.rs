@@ -4,6 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn a_reloaded_shard_is_compared_before_a_requested_pass_continues() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;

@@ -1,11 +1,10 @@
 //! A result outlives the owners of the shards, but not a restore.
 
-use std::time::SystemTime;
-
 use prost::Message;
 use proto_ids::TaskId;
 use proto_messages::meridian::record::v1::{AckLevels, StoredChangeLog};
 use replication_verify::{basis::Basis, progress};
+use scenarios_sim::test_env::{simulate, wall_time};
 use schema_store::{
     execution::{CommitBatch, Fence, ShardProgress},
     shard::ShardRecord,
@@ -71,7 +70,7 @@ async fn restore(cluster: &Cluster, mut log: StoredChangeLog, lost: &str) {
 
 /// Runs a cluster's verification until its result covers every write so far.
 async fn verify_until_now(world: &World, cluster: &Cluster, name: &str) {
-    let now = time::from_proto(&SystemTime::now().into());
+    let now = time::from_proto(&wall_time().into());
     let verifier = cluster.resync();
     until("the result is up to date", || async {
         let verified = result(world, name).await.verified_time;
@@ -83,6 +82,7 @@ async fn verify_until_now(world: &World, cluster: &Cluster, name: &str) {
 
 #[tokio::test]
 async fn after_a_crash_of_both_clusters_only_changed_runs_are_compared() {
+    simulate();
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;
@@ -108,6 +108,7 @@ async fn after_a_crash_of_both_clusters_only_changed_runs_are_compared() {
 
 #[tokio::test]
 async fn a_target_that_is_restored_to_an_earlier_owner_is_compared_again() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -120,6 +121,7 @@ async fn a_target_that_is_restored_to_an_earlier_owner_is_compared_again() {
 
 #[tokio::test]
 async fn a_target_that_is_restored_to_an_earlier_position_of_its_owner_is_compared_again() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_once(&world).await;
@@ -133,6 +135,7 @@ async fn a_target_that_is_restored_to_an_earlier_position_of_its_owner_is_compar
 
 #[tokio::test]
 async fn a_shard_that_does_not_respond_keeps_the_result_stale_but_stalls_no_other_shard() {
+    simulate();
     let world = World::new(2, 1).await;
     let (_west, east) = replicated(&world).await;
     verify_once(&world).await;
@@ -159,6 +162,7 @@ async fn a_shard_that_does_not_respond_keeps_the_result_stale_but_stalls_no_othe
 
 #[tokio::test]
 async fn a_standby_finds_the_runs_of_a_lost_owner_that_it_never_probed() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     verify_until_now(&world, &world.east, "east").await;
@@ -179,6 +183,7 @@ async fn a_standby_finds_the_runs_of_a_lost_owner_that_it_never_probed() {
 
 #[tokio::test]
 async fn a_response_from_an_owner_that_was_not_probed_is_discarded() {
+    simulate();
     let world = World::new(1, 1).await;
     let _pulling = replicated(&world).await;
     let probed = progress::of_shards(&world.east.client, &"west".into()).await;

@@ -16,6 +16,7 @@ async fn request_pass(world: &World) -> Streaming<VerifyProgress> {
 
 #[tokio::test]
 async fn a_result_is_stale_while_a_run_waits_for_stalled_replication() {
+    simulate();
     const REASON: &str = "waiting for the replication of 1 run to cluster east";
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
@@ -49,6 +50,7 @@ async fn a_result_is_stale_while_a_run_waits_for_stalled_replication() {
 
 #[tokio::test]
 async fn a_finding_says_that_its_run_was_resent() {
+    simulate();
     let world = World::new(1, 1).await;
     let (_west, east) = replicated(&world).await;
     configure(&world, 0);

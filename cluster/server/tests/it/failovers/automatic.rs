@@ -1,9 +1,9 @@
 //! Automatic failover as operators control it. The drills and the model cover its safety.
 
 use cluster_rpc::serve::{Listener, ServeOptions};
-use cluster_runtime::{Env, Tasks};
+use cluster_runtime::{Tasks, network::Listening};
+use scenarios_sim::test_env::{env, listen_on_free_port, simulate};
 use schema_store::memory::MemoryStore;
-use tokio::net::TcpListener;
 
 use super::{clients::receive, *};
 use crate::cluster::stop;
@@ -12,27 +12,24 @@ struct Sites {
     west: Cluster,
     east: Cluster,
     witness: Tasks,
-    webhook: TcpListener,
+    webhook: Box<dyn Listening>,
     _folder: tempfile::TempDir,
 }
 
 /// `orders` is synchronous, and `auto enable` has run with these options.
 async fn armed(options: &str) -> Sites {
     let (witness, any) = (Tasks::new("witness"), ([127, 0, 0, 1], 0).into());
-    let network = Env::system().network;
+    let network = env().network;
     let listener = Listener::bind(&network, any, None, ServeOptions::public());
     let listener = listener.await.unwrap();
     // The client must skip the first member.
     let address = format!("'no-port,{}'", listener.address());
     let routes = replication_witness::routes(MemoryStore::new().store().record, 1);
     listener.serve(&witness, "witness", routes);
-    let (folder, webhook) = (
-        tempfile::tempdir().unwrap(),
-        TcpListener::bind(any).await.unwrap(),
-    );
+    let (folder, webhook) = (tempfile::tempdir().unwrap(), listen_on_free_port().await);
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "sesame\n").unwrap();
-    let url = format!("'http://{}/failover'", webhook.local_addr().unwrap());
+    let url = format!("'http://{}/failover'", webhook.address().unwrap());
     let values = [
         ("system.witnessAddress", address.as_str()),
         ("worker.failoverWebhookUrl", url.as_str()),
@@ -86,9 +83,10 @@ async fn can_start(cluster: &Cluster) -> bool {
 
 #[tokio::test]
 async fn the_standby_takes_over_and_records_its_evidence() {
+    simulate();
     let sites = armed("").await;
     stop([sites.west]).await;
-    let announced = receive(&sites.webhook, 200).await;
+    let announced = receive(&*sites.webhook, 200).await;
     assert_eq!(
         [&announced["event"], &announced["active_cluster"]],
         ["failover", "east"]
@@ -105,9 +103,10 @@ async fn the_standby_takes_over_and_records_its_evidence() {
 
 #[tokio::test]
 async fn the_active_cluster_continues_alone_and_says_so() {
+    simulate();
     let sites = armed("").await;
     stop([sites.east]).await;
-    let announced = receive(&sites.webhook, 200).await;
+    let announced = receive(&*sites.webhook, 200).await;
     assert_eq!(
         [&announced["event"], &announced["active_cluster"]],
         ["continue_alone", "west"]
@@ -119,10 +118,11 @@ async fn the_active_cluster_continues_alone_and_says_so() {
 
 #[tokio::test]
 async fn an_observer_changes_nothing() {
+    simulate();
     let sites = armed("--observe").await;
     stop([sites.west]).await;
     assert_eq!(
-        receive(&sites.webhook, 200).await["event"],
+        receive(&*sites.webhook, 200).await["event"],
         "observed_failover"
     );
     assert_eq!(
@@ -135,6 +135,7 @@ async fn an_observer_changes_nothing() {
 
 #[tokio::test]
 async fn writes_can_wait_for_the_standby_until_an_operator_acts() {
+    simulate();
     let sites = armed("--without-standby wait").await;
     stop([sites.east]).await;
     assert!(!can_start(&sites.west).await);
@@ -146,6 +147,7 @@ async fn writes_can_wait_for_the_standby_until_an_operator_acts() {
 
 #[tokio::test]
 async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
+    simulate();
     let Sites {
         west,
         east,
@@ -167,6 +169,7 @@ async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
 
 #[tokio::test]
 async fn without_the_witness_a_forced_failover_needs_an_override() {
+    simulate();
     let Sites {
         west,
         east,

@@ -2,10 +2,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use cluster_runtime::network::Listening;
 use ring::hmac;
+use scenarios_sim::test_env::{listen_on_free_port, simulate};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
 };
 
 use super::*;
@@ -16,6 +18,7 @@ use crate::{
 
 #[tokio::test]
 async fn a_forwarded_call_ends_when_its_cluster_stops_being_active() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     // West holds the call, and never learns of the failover.
     west.hold(true).await;
@@ -55,7 +58,7 @@ async fn only_the_active_cluster_is_healthy_for_a_namespace() {
 }
 
 /// Accepts one request, verifies its signature, and returns its body.
-pub(super) async fn receive(listener: &TcpListener, status: u16) -> Value {
+pub(super) async fn receive(listener: &dyn Listening, status: u16) -> Value {
     let accepted = tokio::time::timeout(Duration::from_secs(30), listener.accept()).await;
     let mut lines = BufReader::new(accepted.unwrap().unwrap().0).lines();
     let mut headers = BTreeMap::new();
@@ -88,18 +91,17 @@ pub(super) async fn receive(listener: &TcpListener, status: u16) -> Value {
     );
     let response = format!("HTTP/1.1 {status} Status\r\nContent-Length: 0\r\n\r\n");
     socket.write_all(response.as_bytes()).await.unwrap();
+    socket.flush().await.unwrap();
     serde_json::from_slice(&body).unwrap()
 }
 
 #[tokio::test]
 async fn the_webhook_is_signed_and_retried_and_survives_a_restart() {
-    let (folder, listener) = (
-        tempfile::tempdir().unwrap(),
-        TcpListener::bind("127.0.0.1:0").await.unwrap(),
-    );
+    simulate();
+    let (folder, listener) = (tempfile::tempdir().unwrap(), listen_on_free_port().await);
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "sesame\n").unwrap();
-    let url = format!("'http://{}/failover'", listener.local_addr().unwrap());
+    let url = format!("'http://{}/failover'", listener.address().unwrap());
     let values = [
         ("worker.failoverWebhookUrl", url.as_str()),
         ("worker.failoverWebhookSecretFile", secret.to_str().unwrap()),
@@ -108,17 +110,17 @@ async fn the_webhook_is_signed_and_retried_and_survives_a_restart() {
     west.fail_over_to("east").await;
     east.pull(&west).await;
     let east = restart_with_worker(east, |c| c.dynamic = settings(folder.path(), &values)).await;
-    let first = receive(&listener, 500).await;
+    let first = receive(&*listener, 500).await;
     assert_eq!(
         [&first["namespace"], &first["active_cluster"]],
         ["orders", "east"]
     );
     assert_eq!(first["failover_version"], 2);
-    assert_eq!(receive(&listener, 200).await, first);
+    assert_eq!(receive(&*listener, 200).await, first);
 
     east.fail_over_to("west").await;
     east.fail_over_to("east").await;
     let version = &expect(&east, 0, "namespace describe").await["failover_version"];
-    assert_eq!(&receive(&listener, 200).await["failover_version"], version);
+    assert_eq!(&receive(&*listener, 200).await["failover_version"], version);
     stop([west, east]).await;
 }

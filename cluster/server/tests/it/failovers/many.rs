@@ -4,6 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use proto_ids::{NamespaceId, NamespaceName};
+use scenarios_sim::test_env::simulate;
 use schema_store::{
     StoreError,
     memory::MemoryStore,
@@ -136,6 +137,7 @@ async fn seventy_concurrent_switchovers_all_succeed() {
 
 #[tokio::test]
 async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
+    simulate();
     let (west, east, store) = pair(2).await;
     // The handover is stored. The change of active cluster and two rollbacks fail.
     let mut failures = vec![false, true, true, true, false];
@@ -155,6 +157,7 @@ async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
 
 #[tokio::test]
 async fn a_repeated_evacuation_continues_the_unfinished_plan() {
+    simulate();
     let (west, east, store) = pair(1).await;
     // The change of active cluster fails in all four attempts, so the plan pauses.
     *store.failures.lock() = [false, true, false].repeat(4).into();
@@ -181,6 +184,7 @@ async fn a_repeated_evacuation_continues_the_unfinished_plan() {
 
 #[tokio::test]
 async fn an_evacuation_needs_two_different_known_clusters() {
+    simulate();
     let (west, east, _) = pair(0).await;
     for (options, error) in [
         ("--to west", "--from"),
@@ -195,6 +199,7 @@ async fn an_evacuation_needs_two_different_known_clusters() {
 
 #[tokio::test]
 async fn an_evacuation_is_a_plan_that_the_source_or_the_target_runs_and_undoes() {
+    simulate();
     let (west, east, _) = pair(2).await;
     for cluster in [&west, &east] {
         let (code, done, _) = evacuate(cluster, "--from west --to east --max-pause 25s").await;
@@ -206,6 +211,7 @@ async fn an_evacuation_is_a_plan_that_the_source_or_the_target_runs_and_undoes()
 
 #[tokio::test]
 async fn an_evacuation_that_the_server_rejects_as_a_plan_uses_single_switchovers() {
+    simulate();
     let (west, east, _) = pair(2).await;
     // The reason is too long for a plan.
     let reason = "x".repeat(1_001);
@@ -218,6 +224,7 @@ async fn an_evacuation_that_the_server_rejects_as_a_plan_uses_single_switchovers
 
 #[tokio::test]
 async fn an_evacuation_distinguishes_a_refusal_from_an_unreachable_source() {
+    simulate();
     let (west, east, _) = pair(1).await;
     let (code, ended, _) = evacuate(&west, "--to east --max-pause 1ms").await;
     assert_eq!((code, outcomes(&ended)), (1, vec!["refused"]), "{ended:#}");
@@ -236,6 +243,7 @@ async fn an_evacuation_distinguishes_a_refusal_from_an_unreachable_source() {
 
 #[tokio::test]
 async fn a_plan_for_all_namespaces_names_those_that_stay_behind() {
+    simulate();
     let (west, east, _) = pair(1).await;
     for (cluster, flag, code, expected) in [
         (&west, "--dry-run", 0, "still in west: west-only"),

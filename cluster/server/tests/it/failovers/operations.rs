@@ -4,6 +4,7 @@ use cluster_rpc::origin::ANNOUNCED_VERSION_HEADER;
 use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceRequest;
 use proto_replication::meridian::replication::v1::SwitchoverRequest;
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
+use scenarios_sim::test_env::simulate;
 
 use super::*;
 use crate::{
@@ -25,6 +26,7 @@ async fn active(cluster: &Cluster) -> Value {
 
 #[tokio::test]
 async fn a_key_starts_one_operation_and_both_clusters_keep_its_record() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let line = "namespace switchover --to east --max-pause 25s --idempotency-key k --reason CHG-1";
     let (first, second) = tokio::join!(expect(&east, 0, line), expect(&east, 0, line));
@@ -65,6 +67,7 @@ async fn a_key_starts_one_operation_and_both_clusters_keep_its_record() {
 
 #[tokio::test]
 async fn only_a_forced_failover_invalidates_worker_caches() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let rewind_version = async |cluster: &Cluster| {
         let namespace = cluster.node.manager().get(&"orders".into()).await;
@@ -82,6 +85,7 @@ async fn only_a_forced_failover_invalidates_worker_caches() {
 
 #[tokio::test]
 async fn the_switchover_of_an_older_client_is_recorded() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let mut request = SwitchoverRequest {
         namespace: "orders".into(),
@@ -102,6 +106,7 @@ async fn the_switchover_of_an_older_client_is_recorded() {
 
 #[tokio::test]
 async fn accepting_no_loss_drains_a_reachable_cluster() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     expect(&east, 0, "namespace failover --to east --accept-loss 0").await;
     assert_eq!(active(&west).await, "east");
@@ -118,6 +123,7 @@ async fn accepting_no_loss_drains_a_reachable_cluster() {
 
 #[tokio::test]
 async fn without_streams_accepting_no_loss_relies_on_the_comparison_only_if_asked() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let line = "namespace failover --to east --accept-loss 0";
     let unknown = format!("{line} --accept-unknown");
@@ -139,6 +145,7 @@ async fn without_streams_accepting_no_loss_relies_on_the_comparison_only_if_aske
 
 #[tokio::test]
 async fn the_ledger_names_a_format_level_that_is_too_low() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let limit = settings(folder.path(), &[("system.maxFormatLevel", "3")]);
     let (west, east) = pair(|config| config.dynamic.clone_from(&limit)).await;
@@ -154,6 +161,7 @@ async fn the_ledger_names_a_format_level_that_is_too_low() {
 
 #[tokio::test]
 async fn the_ledger_warning_quotes_the_namespace() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     register(&west, "a;b", &["west", "east"]).await;
     east.pull(&west).await;
@@ -173,6 +181,7 @@ async fn the_ledger_warning_quotes_the_namespace() {
 
 #[tokio::test]
 async fn a_disabled_connection_does_not_block_a_forced_failover_over_http() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let mut entry = (*east.node.clusters().get(&"west".into()).unwrap()).clone();
     (entry.connection_enabled, entry.replication_enabled) = (false, false);
@@ -202,6 +211,7 @@ async fn a_disabled_connection_does_not_block_a_forced_failover_over_http() {
 
 #[tokio::test]
 async fn a_late_announcement_does_not_undo_a_later_failover() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let announce = async || {
         let mut request = tonic::Request::new(UpdateNamespaceRequest::default());
@@ -226,6 +236,7 @@ async fn a_late_announcement_does_not_undo_a_later_failover() {
 /// An automatic recovery gives a cluster a new id, which its peers' directories do not learn.
 #[tokio::test]
 async fn an_outdated_id_in_the_directory_affects_neither_the_loss_window_nor_the_ledger() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let directory = east.node.clusters();
     let mut listed = namespaces::ClusterInfo::clone(&directory.get(&"west".into()).unwrap());

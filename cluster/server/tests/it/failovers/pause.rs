@@ -5,13 +5,14 @@ use std::time::Duration;
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo, workflowservice::v1::UpdateNamespaceRequest,
 };
+use scenarios_sim::test_env::{simulate, wall_time};
 
 use super::*;
 use crate::cluster::stop;
 
 /// Pauses `orders` in its active cluster, and waits until the pause applies.
 async fn pause(cluster: &Cluster, length: Duration) {
-    let end = prost_types::Timestamp::from(SystemTime::now() + length);
+    let end = prost_types::Timestamp::from(wall_time() + length);
     let request = UpdateNamespaceRequest {
         namespace: "orders".into(),
         update_info: Some(UpdateNamespaceInfo {
@@ -34,6 +35,7 @@ async fn pause(cluster: &Cluster, length: Duration) {
 
 #[tokio::test]
 async fn verify_repair_and_switchover_name_the_pause() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     until("the namespace is verified", async || {
         cli(&west, "verify").await.0 == 0
@@ -65,6 +67,7 @@ async fn verify_repair_and_switchover_name_the_pause() {
 
 #[tokio::test]
 async fn a_held_deletion_rolls_a_switchover_back() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     start_workflow(&west, "orders", "deleted").await;
     until_runs(&east, 1).await;

@@ -1,6 +1,7 @@
 //! Plans, from their creation to their undoing.
 
 use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceRequest;
+use scenarios_sim::test_env::simulate;
 use serde_json::json;
 
 use super::*;
@@ -54,6 +55,7 @@ async fn operate(cluster: &Cluster, line: &str) {
 
 #[tokio::test]
 async fn a_plan_moves_its_waves_and_undo_skips_a_namespace_that_moved_since() {
+    simulate();
     let (west, east, folders) = fleet().await;
     let mut update = UpdateNamespaceRequest {
         namespace: "c".into(),
@@ -122,6 +124,7 @@ async fn a_plan_moves_its_waves_and_undo_skips_a_namespace_that_moved_since() {
 
 #[tokio::test]
 async fn an_invalid_plan_is_rejected_whole_with_every_line() {
+    simulate();
     let (west, east, folders) = fleet().await;
     let file = folders[0].path().join("plan.toml");
     let text = "to = 'east'\nmax_pause = '1m'\n[[wave]]\nnamespaces = ['a',\n'x',\n'a']\n\
@@ -149,6 +152,7 @@ async fn an_invalid_plan_is_rejected_whole_with_every_line() {
 
 #[tokio::test]
 async fn a_plan_can_be_paused_resumed_and_aborted_between_waves() {
+    simulate();
     let (west, east, _folders) = fleet().await;
     let options = "--to east --all --wave-size 2 --wait-between-waves 1h --max-pause 25s";
     plan(&east, 0, &format!("create p {options}")).await;
@@ -177,6 +181,7 @@ async fn a_plan_can_be_paused_resumed_and_aborted_between_waves() {
 
 #[tokio::test]
 async fn a_dead_source_pauses_a_plan_unless_it_may_force() {
+    simulate();
     let (west, east, _folders) = fleet().await;
     plan(&east, 0, "create planned --to east --all --wave-size 2").await;
     plan(&east, 0, "create forced --to east --all --force-if-down").await;
@@ -208,6 +213,7 @@ async fn a_dead_source_pauses_a_plan_unless_it_may_force() {
 
 #[tokio::test]
 async fn overlapping_plans_each_claim_only_their_own_moves() {
+    simulate();
     let (west, east, _folders) = fleet().await;
     for name in ["p", "q"] {
         plan(
@@ -226,6 +232,7 @@ async fn overlapping_plans_each_claim_only_their_own_moves() {
 
 #[tokio::test]
 async fn a_namespace_that_another_failover_left_in_the_source_pauses_the_plan() {
+    simulate();
     let (west, east, _folders) = fleet().await;
     plan(
         &east,

@@ -12,6 +12,7 @@ use proto_replication::{
     temporal::server::api::adminservice::v1::CloseShardRequest,
 };
 use replication_peer::dlq::ReplicationDlq;
+use scenarios_sim::test_env::{env, simulate};
 use serde_json::json;
 
 use super::*;
@@ -31,6 +32,7 @@ async fn not_passed(cluster: &Cluster) -> Vec<Value> {
 
 #[tokio::test]
 async fn a_worker_counts_in_the_cluster_that_it_connects_to() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let poll = |cluster: &Cluster| {
         let mut client = cluster.workflows();
@@ -62,6 +64,7 @@ async fn a_worker_counts_in_the_cluster_that_it_connects_to() {
 
 #[tokio::test]
 async fn drift_and_dead_letters_are_found_in_the_other_cluster() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[("limit.maxIDLength", "500")]).await;
     assert_eq!(not_passed(&west).await, ["settings"]);
 
@@ -106,7 +109,7 @@ async fn drift_and_dead_letters_are_found_in_the_other_cluster() {
 }
 
 fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
+    env().clock.now_millis()
 }
 
 fn unix_ms(text: &Value) -> i64 {
@@ -120,6 +123,7 @@ async fn window_ms(east: &Cluster, field: &str) -> i64 {
 
 #[tokio::test]
 async fn the_window_covers_a_buffered_signal_even_after_its_shard_is_reloaded() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let (mut client, mut start) = (west.workflows(), start_request("a"));
     start.workflow_task_timeout.get_or_insert_default().seconds = 120;
@@ -174,6 +178,7 @@ async fn the_window_covers_a_buffered_signal_even_after_its_shard_is_reloaded() 
 
 #[tokio::test]
 async fn a_restarted_standby_forecasts_alone_and_enforces_the_window() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     stop([west]).await;
     let east = east.restart(|_| {}).await;
@@ -208,6 +213,7 @@ async fn a_restarted_standby_forecasts_alone_and_enforces_the_window() {
 
 #[tokio::test]
 async fn the_window_waits_for_writes_that_the_active_cluster_inherited() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let north = start_with_worker("north", |_| {}).await;
     for other in [&west, &east] {

@@ -9,6 +9,7 @@ use proto_services::{
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use super::*;
@@ -24,6 +25,7 @@ async fn check(cluster: &Cluster, name: &str) -> Value {
 
 #[tokio::test]
 async fn a_target_that_cannot_dispatch_tasks_gets_no_switchover() {
+    simulate();
     let west = start_with_worker("west", |_| {}).await;
     let east = start_without_matching("east").await;
     west.connect(&east).await;
@@ -73,6 +75,7 @@ async fn a_target_that_cannot_dispatch_tasks_gets_no_switchover() {
 
 #[tokio::test]
 async fn a_cluster_that_missed_a_failover_is_reported() {
+    simulate();
     // Without a worker service, west does not pull the change.
     let (west, east) = pair(|_| {}).await;
     east.fail_over_to("east").await;
@@ -84,6 +87,7 @@ async fn a_cluster_that_missed_a_failover_is_reported() {
 
 #[tokio::test]
 async fn forwarded_polls_block_neither_forwarded_calls_nor_control_calls() {
+    simulate();
     const POLLS: u16 = 520;
     let folder = tempfile::tempdir().unwrap();
     let values = [
@@ -121,6 +125,7 @@ async fn forwarded_polls_block_neither_forwarded_calls_nor_control_calls() {
 
 #[tokio::test]
 async fn a_restarted_cluster_learns_of_all_failovers_in_one_call() {
+    simulate();
     let noop = |config: &mut NodeConfig| {
         config.redirection = RedirectionPolicy::Noop;
     };
@@ -148,6 +153,7 @@ async fn a_restarted_cluster_learns_of_all_failovers_in_one_call() {
 
 #[tokio::test]
 async fn a_cluster_learns_only_of_changes_to_its_own_namespaces() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     let orders = west.node.registry().by_name(&"orders".into()).unwrap();
     let changed = async |cluster: &str, failover_version| {

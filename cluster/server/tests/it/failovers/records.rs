@@ -2,6 +2,7 @@
 
 use namespaces::rules::{ReplicationChange, Update};
 use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
+use scenarios_sim::test_env::simulate;
 
 use super::*;
 use crate::cluster::{poll_request, stop, within};
@@ -20,6 +21,7 @@ async fn only_failover(cluster: &Cluster) -> Value {
 
 #[tokio::test]
 async fn a_failover_by_update_namespace_has_a_window() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     stop([west]).await;
     east.fail_over_to("east").await;
@@ -30,6 +32,7 @@ async fn a_failover_by_update_namespace_has_a_window() {
 
 #[tokio::test]
 async fn a_failover_whose_coordinator_died_gets_its_record_and_its_window() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     stop([west]).await;
     // This is all that such a coordinator has stored.
@@ -59,6 +62,7 @@ async fn a_failover_whose_coordinator_died_gets_its_record_and_its_window() {
 
 #[tokio::test]
 async fn records_expire_only_after_their_ledger_is_closed() {
+    simulate();
     let (west, east, _folders) =
         replicating_pair(&[("system.failoverRecordRetention", "1s")]).await;
     assert_eq!(
@@ -107,6 +111,7 @@ async fn records_expire_only_after_their_ledger_is_closed() {
 
 #[tokio::test]
 async fn a_complete_ledger_has_the_signal_that_waited_behind_a_workflow_task() {
+    simulate();
     let (west, east, _folders) = replicating_pair(&[]).await;
     let mut start = start_request("a");
     start.workflow_task_timeout = Some(prost_types::Duration {

@@ -7,6 +7,7 @@ use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use proto_replication::meridian::replication::v1::{CompareRunsRequest, RunStanding};
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use replication_peer::wire::DELETED_DETAIL;
+use scenarios_sim::test_env::simulate;
 use schema_store::{
     Capabilities, CommitError, StoreError,
     execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
@@ -27,6 +28,7 @@ struct StuckStore {
 
 #[tokio::test]
 async fn a_stuck_run_blocks_only_its_own_namespace() {
+    simulate();
     let mut store = MemoryStore::new().store();
     store.execution = Arc::new(StuckStore {
         inner: store.execution,

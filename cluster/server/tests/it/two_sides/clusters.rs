@@ -1,7 +1,6 @@
 //! What clusters tell each other of a namespace, and what follows it.
 
 use cluster_rpc::{ChannelOptions, Channels, Security};
-use cluster_runtime::network::SystemNetwork;
 use proto_messages::{
     attributes::SearchAttributeValue,
     temporal::api::{
@@ -17,6 +16,7 @@ use proto_replication::temporal::server::api::{
 };
 use replication::namespaces::{Refreshed, Refresher};
 use replication_peer::remotes::Remotes;
+use scenarios_sim::test_env::{env, simulate};
 use tonic::Code;
 
 use super::pair::*;
@@ -34,6 +34,7 @@ async fn listed(cluster: &Cluster, query: &str) -> usize {
 
 #[tokio::test]
 async fn both_sides_describe_a_namespace_alike_and_the_passive_one_cannot_delete_it() {
+    simulate();
     let (west, east) = replicating().await;
     let described = async |cluster: &Cluster| {
         let request = api::DescribeNamespaceRequest {
@@ -75,6 +76,7 @@ async fn both_sides_describe_a_namespace_alike_and_the_passive_one_cannot_delete
 
 #[tokio::test]
 async fn with_replication_disabled_namespaces_go_over_and_runs_wait() {
+    simulate();
     let (west, east) = connected().await;
     west.allow(&east, true, false).await;
     east.allow(&west, true, false).await;
@@ -92,6 +94,7 @@ async fn with_replication_disabled_namespaces_go_over_and_runs_wait() {
 
 #[tokio::test]
 async fn a_cluster_that_is_added_is_partial_until_it_has_been_filled() {
+    simulate();
     let (west, east) = connected().await;
     west.allow(&east, true, false).await;
     register(&west, "orders", &["west"]).await;
@@ -117,6 +120,7 @@ async fn a_cluster_that_is_added_is_partial_until_it_has_been_filled() {
 
 #[tokio::test]
 async fn runs_of_a_local_namespace_are_found_and_go_on_in_a_cluster_that_it_gets_later() {
+    simulate();
     let (west, east) = connected().await;
     register(&west, "orders", &[]).await;
     let add = operator::AddSearchAttributesRequest {
@@ -156,13 +160,14 @@ async fn runs_of_a_local_namespace_are_found_and_go_on_in_a_cluster_that_it_gets
 
 #[tokio::test]
 async fn a_namespace_is_fetched_from_a_cluster_that_shares_it() {
+    simulate();
     let (west, east) = pair(|_| {}).await;
     register(&west, "shared", &["west", "east"]).await;
     register(&west, "own", &["west"]).await;
     register(&west, "local", &[]).await;
     west.fail_over_to("east").await;
     let options = ChannelOptions::between_clusters();
-    let channels = Channels::new(SystemNetwork::shared(), Security::Plain, options);
+    let channels = Channels::new(env().network, Security::Plain, options);
     let remotes = Remotes::new(east.node.clusters().clone(), channels);
     let refresher = Refresher::new(remotes, east.node.manager().clone());
     let known = |cluster: &Cluster, name: &str| cluster.node.registry().by_name(&name.into());
@@ -234,6 +239,7 @@ async fn queues_told(cluster: &Cluster) -> Vec<(String, Vec<i32>)> {
 
 #[tokio::test]
 async fn the_active_cluster_tells_a_temporal_server_of_task_queues_where_that_is_on() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     let q = |kinds: &[i32]| ("q".to_owned(), kinds.to_vec());
     for (is_on, told) in [("true", vec![q(&[2, 3])]), ("false", vec![])] {
@@ -261,6 +267,7 @@ async fn the_active_cluster_tells_a_temporal_server_of_task_queues_where_that_is
 
 #[tokio::test]
 async fn a_cluster_that_polls_for_tasks_is_told_to_use_streams() {
+    simulate();
     let (west, east) = pair(|_| ()).await;
     let request = GetReplicationMessagesRequest::default();
     let refused = west

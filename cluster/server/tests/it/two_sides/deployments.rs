@@ -2,6 +2,7 @@
 
 use namespaces::Namespace;
 use proto_messages::temporal::api::workflowservice::v1 as api;
+use scenarios_sim::test_env::simulate;
 
 use super::pair::replicating;
 use crate::cluster::{Cluster, stop, until};
@@ -23,6 +24,7 @@ fn count(cluster: &Cluster) -> usize {
 
 #[tokio::test]
 async fn a_standby_fetches_the_deployments_that_a_change_leaves_out() {
+    simulate();
     let (west, east) = replicating().await;
     create(&west, "first").await;
     until("east has the first", async || count(&east) == 1).await;

@@ -8,6 +8,7 @@ use proto_messages::temporal::api::{
     },
     operatorservice::v1 as operator,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Status};
 
 use super::pair::*;
@@ -90,6 +91,7 @@ fn code<T: std::fmt::Debug>(refused: Result<T, Status>) -> Code {
 
 #[tokio::test]
 async fn frontends_share_one_registry_of_endpoints_which_guards_their_targets() {
+    simulate();
     let west = start("west", |config| config.membership.alone = false).await;
     let other = west.another_frontend().await;
     register(&west, "orders", &[]).await;
@@ -158,6 +160,7 @@ async fn frontends_share_one_registry_of_endpoints_which_guards_their_targets() 
 
 #[tokio::test]
 async fn endpoints_come_with_a_late_cluster_and_follow_changes_on_either_side() {
+    simulate();
     let (west, east) = connected().await;
     register(&west, "orders", &[]).await;
     register(&west, "local", &[]).await;
@@ -185,6 +188,7 @@ async fn endpoints_come_with_a_late_cluster_and_follow_changes_on_either_side() 
 
 #[tokio::test]
 async fn a_change_of_target_that_was_broken_off_is_finished_by_the_worker_role() {
+    simulate();
     let west = start_with_worker("west", |_| {}).await;
     register(&west, "orders", &[]).await;
     register(&west, "bills", &[]).await;

@@ -6,6 +6,7 @@ use proto_messages::temporal::api::{
     history::v1::history_event,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use schema_store::{Capabilities, memory::MemoryStore};
 
 use super::pair::*;
@@ -73,6 +74,7 @@ async fn reset_and_move(west: Cluster, east: Cluster, finish_event_id: i64) -> C
 
 #[tokio::test]
 async fn a_reset_reapplies_more_signals_than_one_row_holds() {
+    simulate();
     let (west, east) = on_weakest_stores().await;
     west.work("a", Vec::new()).await;
     for n in 0..9 {
@@ -116,6 +118,7 @@ async fn a_reset_reapplies_more_signals_than_one_row_holds() {
 
 #[tokio::test]
 async fn pending_activities_have_more_input_than_one_commit_holds() {
+    simulate();
     const ACTIVITIES: u8 = 16;
     let (west, east) = on_weakest_stores().await;
     let mut client = west.workflows().max_decoding_message_size(usize::MAX);

@@ -15,6 +15,7 @@ use proto_messages::temporal::api::{
     workflowservice::v1 as api,
 };
 use proto_replication::temporal::server::api::adminservice::v1::DeleteWorkflowExecutionRequest;
+use scenarios_sim::test_env::simulate;
 
 use super::{
     losing_side::{cut, heal, take_over},
@@ -86,8 +87,9 @@ fn starting_child(id: &str) -> Vec<Command> {
     command(CommandType::StartChildWorkflowExecution, attributes)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn tasks_in_flight_are_listed_although_the_old_cluster_never_returns() {
+    simulate();
     let (west, east) = replicating().await;
     for id in ["activity", "task"] {
         west.begin(starting(id)).await;
@@ -108,8 +110,9 @@ async fn tasks_in_flight_are_listed_although_the_old_cluster_never_returns() {
     stop([east]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_lost_workflow_task_is_listed_only_if_it_did_not_complete() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("order")).await;
     west.work("order", Vec::new()).await;
@@ -130,8 +133,9 @@ async fn a_lost_workflow_task_is_listed_only_if_it_did_not_complete() {
     stop([west, east]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn the_activities_of_a_child_are_listed_only_if_its_start_lost() {
+    simulate();
     let (west, east) = replicating().await;
     for parent in ["replicated", "diverged"] {
         west.begin(starting(parent)).await;
@@ -153,8 +157,9 @@ async fn the_activities_of_a_child_are_listed_only_if_its_start_lost() {
     stop([west, east]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_finished_run_is_kept_although_the_winner_started_its_workflow_id() {
+    simulate();
     let (west, east) = replicating().await;
     cut(&west, &east).await;
     west.begin(starting("order")).await;
@@ -180,8 +185,9 @@ async fn a_finished_run_is_kept_although_the_winner_started_its_workflow_id() {
     stop([west, east]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn each_late_write_gets_a_disposition_in_both_clusters() {
+    simulate();
     let (west, east) = replicating().await;
     let ids = ["behind", "diverged", "ended", "completed"];
     for id in ids {
@@ -267,8 +273,9 @@ async fn delete(cluster: &Cluster, id: &str) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn writes_that_a_deletion_erased_in_the_old_cluster_are_listed() {
+    simulate();
     let (west, east) = replicating().await;
     let ids = ["by-west", "by-east", "untouched"];
     for id in ids {
@@ -307,8 +314,9 @@ async fn writes_that_a_deletion_erased_in_the_old_cluster_are_listed() {
     stop([west, east]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn an_activity_whose_branch_loses_after_a_failback_is_listed() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("order")).await;
     alike(&west, &east, &["order"]).await;
@@ -327,8 +335,9 @@ async fn an_activity_whose_branch_loses_after_a_failback_is_listed() {
     stop([west, east]).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn an_operator_can_accept_an_incomplete_ledger() {
+    simulate();
     let (west, east) = replicating().await;
     cut(&west, &east).await;
     take_over(&east, &west).await;

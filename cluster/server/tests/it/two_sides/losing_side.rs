@@ -12,10 +12,8 @@ use proto_messages::temporal::api::{
     workflow::v1::NewWorkflowExecutionInfo,
     workflowservice::v1 as api,
 };
-use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
-    net::TcpListener,
-};
+use scenarios_sim::test_env::{listen_on_free_port, simulate};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::{
     pair::*,
@@ -156,6 +154,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn a_losing_termination_or_schedule_change_does_not_reach_a_newer_run_of_the_id() {
+    simulate();
     let (west, east) = replicating().await;
     let workflows = ["terminated", "cancelled", "started-on-both"];
     for id in &workflows[..2] {
@@ -222,6 +221,7 @@ async fn a_losing_termination_or_schedule_change_does_not_reach_a_newer_run_of_t
 
 #[tokio::test]
 async fn a_reapplied_schedule_update_brings_its_memo_unless_a_later_update_exists() {
+    simulate();
     let (west, east) = replicating().await;
     for id in ["latest", "overtaken"] {
         west.create_schedule(id, "Old").await;
@@ -254,6 +254,7 @@ async fn a_reapplied_schedule_update_brings_its_memo_unless_a_later_update_exist
 
 #[tokio::test]
 async fn a_third_cluster_gets_a_kept_run_back_although_the_deletion_reaches_it_last() {
+    simulate();
     let (west, east) = connected().await;
     let north = start_with_worker("north", |_| {}).await;
     for other in [&west, &east] {
@@ -300,6 +301,7 @@ pub fn continuing() -> Vec<Command> {
 
 #[tokio::test]
 async fn a_displaced_child_notifies_only_a_parent_that_waits_for_its_chain() {
+    simulate();
     for fails_back in [false, true] {
         let (west, east) = replicating().await;
         for parent in ["forked", "of-chain"] {
@@ -346,9 +348,9 @@ async fn a_displaced_child_notifies_only_a_parent_that_waits_for_its_chain() {
 
 /// Accepts completion callbacks, and records the path and the operation state of each.
 async fn listen() -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = listen_on_free_port().await;
     let (address, calls) = (
-        listener.local_addr().unwrap(),
+        listener.address().unwrap(),
         Arc::new(Mutex::new(Vec::new())),
     );
     let recorded = calls.clone();
@@ -365,6 +367,7 @@ async fn listen() -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
             recorded.lock().push(format!("{path} {state}"));
             let response = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
             stream.write_all(response.as_bytes()).await.unwrap();
+            stream.flush().await.unwrap();
         }
     });
     (address, calls)
@@ -372,6 +375,7 @@ async fn listen() -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
 
 #[tokio::test]
 async fn a_displaced_run_invokes_the_callbacks_that_the_winner_does_not_serve() {
+    simulate();
     let (address, calls) = listen().await;
     let folder = tempfile::tempdir().unwrap();
     let allowed = format!(r#"[{{"Pattern": "{address}", "AllowInsecure": true}}]"#);

@@ -4,7 +4,6 @@ mod standalone;
 
 use bytes::Bytes;
 use cluster_rpc::web::WebClient;
-use cluster_runtime::network::SystemNetwork;
 use cluster_server::config::{NodeConfig, RedirectionPolicy};
 use proto_messages::temporal::api::{
     command::v1::{
@@ -20,6 +19,7 @@ use proto_messages::temporal::api::{
     },
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::{env, simulate};
 
 use super::{endpoints::create, pair::*};
 use crate::cluster::{Cluster, register, settings, start_with_worker, stop, until, within};
@@ -134,7 +134,7 @@ impl Cluster {
         let request = headers.iter().fold(request, |request, (name, value)| {
             request.header(*name, *value)
         });
-        let answer = WebClient::new(SystemNetwork::shared())
+        let answer = WebClient::new(env().network)
             .call(request.body(Bytes::from(body)).unwrap())
             .await
             .unwrap();
@@ -154,6 +154,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn an_operation_goes_on_in_the_other_cluster_while_its_handler_stays() {
+    simulate();
     let (west, east) = with_bank(&[]).await;
     west.begin(starting("a")).await;
     west.work("a", scheduling("bank")).await;
@@ -262,6 +263,7 @@ async fn an_operation_goes_on_in_the_other_cluster_while_its_handler_stays() {
 
 #[tokio::test]
 async fn a_standby_passes_on_starts_cancellations_and_completions() {
+    simulate();
     let (west, east) = with_bank(&[]).await;
     let pay = "/namespaces/bank/task-queues/q/nexus-services/s/pay";
     let headers = [
@@ -351,6 +353,7 @@ async fn a_standby_passes_on_starts_cancellations_and_completions() {
 #[tokio::test]
 async fn an_endpoint_with_a_url_is_called_over_http_and_its_completion_finds_a_run_that_was_reset()
 {
+    simulate();
     let template = (
         "component.nexusoperations.callback.endpoint.template",
         "'http://here/namespaces/{{.NamespaceName}}/nexus/callback'",
@@ -399,6 +402,7 @@ async fn an_endpoint_with_a_url_is_called_over_http_and_its_completion_finds_a_r
 
 #[tokio::test]
 async fn a_completion_that_overtakes_replication_is_told_to_come_again() {
+    simulate();
     let (west, east) = with_bank(&[]).await;
     west.begin(starting("known")).await;
     alike(&west, &east, &["known"]).await;

@@ -1,6 +1,6 @@
 //! `meridian namespace rejoin --plan` has rules of its own, since commands know nothing of servers. Here they meet what servers do.
 
-use std::{collections::BTreeMap, process::ExitCode, time::SystemTime};
+use std::{collections::BTreeMap, process::ExitCode};
 
 use cluster_cli::{Inside, run_inside};
 use proto_messages::temporal::api::{
@@ -13,6 +13,7 @@ use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetReplicationStatusResponse,
 };
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
+use scenarios_sim::test_env::{simulate, wall_time};
 use serde_json::Value;
 
 use super::{pair::*, updates::accept};
@@ -51,7 +52,7 @@ pub(super) async fn plan(at: &Cluster, also: &Cluster) -> Value {
         channel: at.channel.clone(),
         others: [("other".to_owned(), also.channel.clone())].into(),
         said,
-        now: Box::new(SystemTime::now),
+        now: Box::new(wall_time),
     };
     let line = "namespace rejoin --plan --also other --namespace orders --output json";
     let code = run_inside(line.split(' ').map(str::to_owned), inside).await;
@@ -188,6 +189,7 @@ fn written_by_east(events: &[HistoryEvent]) -> [usize; 4] {
 
 #[tokio::test]
 async fn the_plan_of_a_rejoin_is_what_happens() {
+    simulate();
     let (west, east) = apart().await;
     let planned = plan(&west, &east).await;
     assert_eq!(planned, plan(&east, &west).await);

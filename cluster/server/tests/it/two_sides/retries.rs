@@ -8,6 +8,7 @@ use proto_messages::temporal::api::{
     taskqueue::v1::{StickyExecutionAttributes, TaskQueue},
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 
 use super::pair::*;
 use crate::cluster::{Cluster, stop, until, within};
@@ -46,6 +47,7 @@ async fn count(cluster: &Cluster, id: &str, kind: E) -> usize {
 
 #[tokio::test]
 async fn retried_pauses_and_unpauses_change_nothing_in_either_cluster() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     // The first two events are buffered behind this task.
@@ -72,6 +74,7 @@ async fn retried_pauses_and_unpauses_change_nothing_in_either_cluster() {
 
 #[tokio::test]
 async fn a_parent_reset_after_a_failover_gets_the_result_of_its_closed_child() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("parent")).await;
     let child = StartChildWorkflowExecutionCommandAttributes {
@@ -120,6 +123,7 @@ async fn a_parent_reset_after_a_failover_gets_the_result_of_its_closed_child() {
 
 #[tokio::test]
 async fn a_stopped_workers_sticky_task_runs_in_either_cluster() {
+    simulate();
     let (west, east) = replicating().await;
     let sticky = Some(TaskQueue {
         name: "sticky".into(),

@@ -18,6 +18,7 @@ use proto_messages::temporal::api::{
     taskqueue::v1::StickyExecutionAttributes,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use super::pair::*;
@@ -86,6 +87,7 @@ pub(super) async fn query(cluster: &Cluster, id: &str) {
 
 #[tokio::test]
 async fn a_run_goes_there_and_back_with_its_signals_and_without_its_worker() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     west.work("a", vec![]).await;
@@ -142,6 +144,7 @@ async fn a_run_goes_there_and_back_with_its_signals_and_without_its_worker() {
 
 #[tokio::test]
 async fn ids_are_taken_and_runs_are_ended_reset_and_continued_on_the_other_side() {
+    simulate();
     let (west, east) = replicating().await;
     let all = ["completed", "failed", "replaced", "ended", "reset", "chain"];
     let commands = [
@@ -210,6 +213,7 @@ async fn ids_are_taken_and_runs_are_ended_reset_and_continued_on_the_other_side(
 
 #[tokio::test]
 async fn timers_cron_and_retries_that_began_to_wait_on_one_side_end_on_the_other() {
+    simulate();
     let (west, east) = replicating().await;
     let cron = |id| api::StartWorkflowExecutionRequest {
         cron_schedule: "@every 5s".into(),
@@ -284,6 +288,7 @@ async fn heartbeat(cluster: &Cluster, task: &api::PollActivityTaskQueueResponse)
 
 #[tokio::test]
 async fn an_activity_keeps_its_progress_its_pause_and_its_token_from_side_to_side() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     west.work("a", vec![activity("charge")]).await;
@@ -353,6 +358,7 @@ async fn an_activity_keeps_its_progress_its_pause_and_its_token_from_side_to_sid
 
 #[tokio::test]
 async fn a_copy_that_an_operator_removes_stays_in_the_other_cluster() {
+    simulate();
     use proto_replication::temporal::server::api::adminservice::v1::DeleteWorkflowExecutionRequest;
 
     let (west, east) = replicating().await;

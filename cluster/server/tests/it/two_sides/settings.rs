@@ -12,6 +12,7 @@ use proto_messages::{
         workflowservice::v1 as api,
     },
 };
+use scenarios_sim::test_env::simulate;
 
 use super::pair::*;
 use crate::cluster::{Cluster, pair, register, restart_with_worker, stop, until};
@@ -79,6 +80,7 @@ async fn lists(cluster: &Cluster, query: &str, expected: &[&str]) {
 
 #[tokio::test]
 async fn settings_changed_on_both_sides_converge() {
+    simulate();
     // Without the worker role, namespace changes arrive only when the test pulls them.
     let no_forwarding = |config: &mut NodeConfig| config.redirection = RedirectionPolicy::Noop;
     let (west, east) = pair(no_forwarding).await;
@@ -149,6 +151,7 @@ async fn settings_changed_on_both_sides_converge() {
 
 #[tokio::test]
 async fn a_deleted_name_replicates_again_to_a_cluster_that_was_cut_off() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("old")).await;
     alike(&west, &east, &["old"]).await;

@@ -6,6 +6,7 @@ use proto_messages::temporal::api::{
     enums::v1::ActivityExecutionStatus as Status,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use super::pair::{fail_over, queue, replicating, starting};
@@ -115,6 +116,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn standalone_activities_go_on_in_the_other_cluster() {
+    simulate();
     let (west, east) = replicating().await;
     // A workflow of the same id is another thing.
     west.begin(starting("taken")).await;
@@ -160,6 +162,7 @@ async fn standalone_activities_go_on_in_the_other_cluster() {
 
 #[tokio::test]
 async fn a_deleted_standalone_activity_goes_from_the_standby_whether_it_ran_or_had_ended() {
+    simulate();
     let (west, east) = replicating().await;
     for id in ["ended", "running"] {
         west.give(id).await;
@@ -190,6 +193,7 @@ async fn a_deleted_standalone_activity_goes_from_the_standby_whether_it_ran_or_h
 
 #[tokio::test]
 async fn a_standalone_activity_is_paused_only_where_that_is_on() {
+    simulate();
     let folder = tempfile::tempdir().unwrap();
     for (is_on, answer) in [
         ("false", Err(Code::Unimplemented)),
@@ -219,6 +223,7 @@ async fn a_standalone_activity_is_paused_only_where_that_is_on() {
 
 #[tokio::test]
 async fn operator_requests_to_a_standalone_activity_are_deduplicated_after_a_failover() {
+    simulate();
     let (west, east) = replicating().await;
     west.give("held").await;
     let pause = api::PauseActivityExecutionRequest {

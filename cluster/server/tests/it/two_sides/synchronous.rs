@@ -7,6 +7,7 @@ use proto_messages::temporal::api::{
     enums::v1::EventType, namespace::v1::UpdateNamespaceInfo, query::v1::WorkflowQuery,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::{Code, Status};
 
 use super::{
@@ -91,6 +92,7 @@ fn assert_unconfirmed(result: Result<(), Status>, cluster: &str) {
 
 #[tokio::test]
 async fn the_standby_has_each_write_when_it_is_acknowledged() {
+    simulate();
     let (west, east) = synchronous().await;
     for id in (0..20).map(|n| format!("order-{n}")) {
         west.begin(starting(&id)).await;
@@ -110,6 +112,7 @@ async fn the_standby_has_each_write_when_it_is_acknowledged() {
 
 #[tokio::test]
 async fn nothing_reveals_an_unconfirmed_write_until_the_standby_returns() {
+    simulate();
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
     west.work("order", Vec::new()).await;
@@ -148,6 +151,7 @@ async fn nothing_reveals_an_unconfirmed_write_until_the_standby_returns() {
 
 #[tokio::test]
 async fn an_operator_lets_the_active_cluster_continue_alone() {
+    simulate();
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
     until("west has checked east's database", async || {
@@ -173,6 +177,7 @@ async fn an_operator_lets_the_active_cluster_continue_alone() {
 
 #[tokio::test]
 async fn a_forced_failover_fences_the_old_cluster_and_the_guarantee_returns() {
+    simulate();
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
     // West can no longer learn of the failover.
@@ -192,6 +197,7 @@ async fn a_forced_failover_fences_the_old_cluster_and_the_guarantee_returns() {
 
 #[tokio::test]
 async fn a_deposed_cluster_answers_no_query() {
+    simulate();
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
     west.work("order", Vec::new()).await;
@@ -218,6 +224,7 @@ async fn a_deposed_cluster_answers_no_query() {
 
 #[tokio::test]
 async fn a_deposed_cluster_does_not_report_a_new_workflow_as_missing() {
+    simulate();
     let (west, east) = synchronous().await;
     let delete = async || {
         let request = api::DeleteWorkflowExecutionRequest {
@@ -238,6 +245,7 @@ async fn a_deposed_cluster_does_not_report_a_new_workflow_as_missing() {
 
 #[tokio::test]
 async fn a_cluster_that_has_taken_over_confirms_no_namespace_change() {
+    simulate();
     let (west, east) = synchronous().await;
     // East still pulls and acknowledges, but west does not learn of the failover.
     west.allow(&east, false, true).await;
@@ -255,6 +263,7 @@ async fn a_cluster_that_has_taken_over_confirms_no_namespace_change() {
 
 #[tokio::test]
 async fn an_unconfirmed_signal_is_not_repeated_after_the_run_that_got_its_retry() {
+    simulate();
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
     west.work("order", Vec::new()).await;
@@ -273,6 +282,7 @@ async fn an_unconfirmed_signal_is_not_repeated_after_the_run_that_got_its_retry(
 
 #[tokio::test]
 async fn an_unconfirmed_signal_does_not_reopen_the_run_that_completed_its_retry() {
+    simulate();
     let (west, east) = synchronous().await;
     let request = api::SignalWithStartWorkflowExecutionRequest {
         namespace: "orders".into(),
@@ -303,6 +313,7 @@ async fn an_unconfirmed_signal_does_not_reopen_the_run_that_completed_its_retry(
 
 #[tokio::test]
 async fn a_replaced_standby_ends_the_guarantee_until_it_has_caught_up() {
+    simulate();
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
     stop([east]).await;
@@ -322,6 +333,7 @@ async fn a_replaced_standby_ends_the_guarantee_until_it_has_caught_up() {
 
 #[tokio::test]
 async fn a_standby_at_an_older_format_level_is_refused() {
+    simulate();
     let west = start_with_worker("west", |_| ()).await;
     let folder = tempfile::tempdir().unwrap();
     let dynamic = settings(folder.path(), &[("system.maxFormatLevel", "4")]);

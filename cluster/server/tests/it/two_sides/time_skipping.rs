@@ -4,6 +4,7 @@ use proto_messages::temporal::api::{
     enums::v1::{EventType as E, FastForwardPollingResult as Polled},
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 
 use super::pair::*;
 use crate::{
@@ -33,6 +34,7 @@ fn verified(cluster: &Cluster, counter: &str) -> f64 {
 
 #[tokio::test]
 async fn skipped_time_and_its_configuration_go_over() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(api::StartWorkflowExecutionRequest {
         workflow_start_delay: seconds(HOUR),
@@ -47,6 +49,7 @@ async fn skipped_time_and_its_configuration_go_over() {
 
 #[tokio::test]
 async fn the_end_of_a_fast_forward_stops_skipping_on_both_sides() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(skipping_start("a", Some(2 * HOUR))).await;
     west.work("a", sleep(24 * HOUR)).await;
@@ -62,6 +65,7 @@ async fn the_end_of_a_fast_forward_stops_skipping_on_both_sides() {
 
 #[tokio::test]
 async fn a_standby_is_done_with_the_timer_of_a_fast_forward_that_was_reached() {
+    simulate();
     let (west, east) = replicating().await;
     // No worker takes its task, so the target comes by the wall clock and both sides have the timer until then.
     west.begin(skipping_start("a", Some(2))).await;
@@ -81,6 +85,7 @@ async fn a_standby_is_done_with_the_timer_of_a_fast_forward_that_was_reached() {
 
 #[tokio::test]
 async fn after_a_failover_timers_are_due_by_the_clock_that_was_moved_on() {
+    simulate();
     let (west, east) = replicating().await;
     // The fast-forward ends three seconds before the timer, which is left to the wall clock.
     west.begin(api::StartWorkflowExecutionRequest {

@@ -11,6 +11,7 @@ use proto_messages::temporal::api::{
     update::v1 as update,
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 
 use super::pair::*;
 use crate::cluster::{Cluster, stop, until, within};
@@ -120,6 +121,7 @@ async fn with_idle_run() -> (Cluster, Cluster) {
 
 #[tokio::test]
 async fn an_accepted_update_is_completed_once_on_whichever_side() {
+    simulate();
     let (west, east) = with_idle_run().await;
     accept(&west, "there").await;
     accept(&west, "back").await;
@@ -140,6 +142,7 @@ async fn an_accepted_update_is_completed_once_on_whichever_side() {
 
 #[tokio::test]
 async fn of_the_losing_sides_updates_those_are_admitted_again_that_the_winner_lacks() {
+    simulate();
     let (west, east) = with_idle_run().await;
     alike(&west, &east, &["a"]).await;
     west.allow(&east, false, false).await;

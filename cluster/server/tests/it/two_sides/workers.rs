@@ -8,6 +8,7 @@ use proto_messages::temporal::api::{
     taskqueue::v1::{StickyExecutionAttributes, TaskQueue},
     workflowservice::v1 as api,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use super::pair::*;
@@ -118,6 +119,7 @@ async fn forced() -> (Cluster, Cluster) {
 
 #[tokio::test]
 async fn after_a_forced_failover_each_worker_drops_the_run_once_before_it_gets_a_task() {
+    simulate();
     let (west, east) = forced().await;
     east.signal("a").await;
     evict(&east, &poll(&east, PYTHON, "one", queue("a")).await).await;
@@ -196,6 +198,7 @@ async fn query_after_eviction(east: &Cluster) {
 
 #[tokio::test]
 async fn a_query_reaches_a_worker_only_after_it_has_dropped_the_run() {
+    simulate();
     let (west, east) = forced().await;
     query_after_eviction(&east).await;
     stop([west, east]).await;
@@ -203,6 +206,7 @@ async fn a_query_reaches_a_worker_only_after_it_has_dropped_the_run() {
 
 #[tokio::test]
 async fn a_query_evicts_even_if_its_history_host_has_not_yet_read_the_failover() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     west.work("a", Vec::new()).await;
@@ -224,6 +228,7 @@ async fn a_query_evicts_even_if_its_history_host_has_not_yet_read_the_failover()
 
 #[tokio::test]
 async fn a_switchover_evicts_nothing_but_a_sticky_queue_does_not_survive_a_forced_failback() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     west.work("a", Vec::new()).await;
@@ -248,6 +253,7 @@ async fn a_switchover_evicts_nothing_but_a_sticky_queue_does_not_survive_a_force
 
 #[tokio::test]
 async fn a_takeover_reschedules_the_workflow_tasks_in_flight() {
+    simulate();
     let (west, east) = replicating().await;
     for (id, request_eager_execution) in [("polled", false), ("eager", true)] {
         let request = api::StartWorkflowExecutionRequest {
@@ -303,6 +309,7 @@ async fn start_activity(cluster: &Cluster) -> api::RespondActivityTaskCompletedR
 
 #[tokio::test]
 async fn a_token_of_the_losing_branch_completes_no_other_activity() {
+    simulate();
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     west.work("a", Vec::new()).await;

@@ -4,6 +4,7 @@ use proto_messages::temporal::api::{
     enums::v1::NexusOperationWaitStage as Stage,
     workflowservice::v1::poll_nexus_operation_execution_response::Outcome,
 };
+use scenarios_sim::test_env::simulate;
 use tonic::Code;
 
 use super::*;
@@ -43,6 +44,7 @@ async fn poll(cluster: &Cluster, stage: Stage) -> api::PollNexusOperationExecuti
 
 #[tokio::test]
 async fn an_operation_is_canceled_and_completed_after_a_failover() {
+    simulate();
     let (west, east) = with_bank(&[("nexusoperation.enableStandalone", "true")]).await;
     let run_id = start(&west).await.unwrap();
     let started = start_in(&west.handle(running()).await);
@@ -86,6 +88,7 @@ async fn an_operation_is_canceled_and_completed_after_a_failover() {
 
 #[tokio::test]
 async fn standalone_operations_and_the_system_endpoint_are_off_by_default() {
+    simulate();
     let (west, east) = with_bank(&[]).await;
     assert_eq!(start(&west).await, Err(Code::Unimplemented));
     west.begin(starting("a")).await;
