@@ -158,7 +158,7 @@ impl Pair {
     }
 
     fn drill(&self, arguments: &str) -> LiveDrill {
-        let mut child = isolated(env!("CARGO_BIN_EXE_meridian"))
+        let mut child = with_default_hangup(env!("CARGO_BIN_EXE_meridian"))
             .args(["drill", "run", "--live", "--output", "json"])
             .args(arguments.split_whitespace())
             .current_dir(self.dir.path())
@@ -262,6 +262,21 @@ impl LiveDrill {
         assert_eq!(output.status.code(), Some(code), "{progress}\n{checks:#}");
         reports[0].clone()
     }
+}
+
+/// Returns a command whose process receives SIGHUP. Under `nohup` it would inherit the ignored
+/// signal from this test, and a drill respects that.
+fn with_default_hangup(program: &str) -> tokio::process::Command {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = mask.map_or(0, |mask| u64::from_str_radix(mask.trim(), 16).unwrap());
+    // SIGHUP is the lowest bit.
+    if ignored & 1 == 0 {
+        return isolated(program);
+    }
+    let mut command = isolated("env");
+    command.args(["--default-signal=HUP", program]);
+    command
 }
 
 async fn send_signal(child: &Child, signal: &str) {
