@@ -1,12 +1,6 @@
 # shellcheck shell=bash
 # Builds and installs that stages share. Each function is cheap when its result is cached.
-# `cost NEED WARM COLD` estimates minutes on two cores: warm with every file of this project changed
-# and all third-party code compiled, cold on a new machine.
-
-export DEBUG_BIN="$CACHE/target/debug/meridian"
-export RELEASE_BIN="$CACHE/bin/release/meridian"
-export ASSERTIONS_BIN="$CACHE/bin/assertions/meridian"
-export PYTHON="$CACHE/venv/bin/python"
+# A need runs once in a run, in its own process and with the network. It leaves only files behind.
 
 apt_install() {
   echo "installing $*"
@@ -14,8 +8,10 @@ apt_install() {
   DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq "$@" >/dev/null
 }
 
-# conda_install PACKAGE VERSION PROGRAM: puts this one program on the PATH.
-conda_install() {
+add_to_path() { mkdir -p "$CACHE/programs" && ln -sf "$@" "$CACHE/programs/"; }
+
+# conda_unpack PACKAGE VERSION PROGRAM: installs the package in $CACHE/tools, unless the program is there.
+conda_unpack() {
   local prefix="$CACHE/tools/$1-$2"
   if [ ! -x "$prefix/bin/$3" ]; then
     command -v micromamba >/dev/null || fail "micromamba is required to install $1 from conda-forge"
@@ -23,49 +19,59 @@ conda_install() {
     rm -rf "$prefix"
     micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "$1=$2"
   fi
-  mkdir -p "$WORK/bin"
-  ln -sf "$prefix/bin/$3" "$WORK/bin/"
-  PATH="$WORK/bin:$PATH"
+}
+
+# conda_install PACKAGE VERSION PROGRAM: also puts this one program on the PATH.
+conda_install() {
+  conda_unpack "$@"
+  add_to_path "$CACHE/tools/$1-$2/bin/$3"
 }
 
 pip_install() {
-  "$PYTHON" -m pip --version >/dev/null 2>&1 || python3 -m venv --clear "$CACHE/venv"
+  if ! "$PYTHON" -m pip --version >/dev/null 2>&1; then
+    echo 'creating a Python environment, and installing packages in it'
+    python3 -m venv --clear "$CACHE/venv"
+  fi
   "$PYTHON" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
-# Clippy's driver lints while it compiles, which saves a separate pass over every crate.
-with_clippy() { RUSTC_WORKSPACE_WRAPPER=clippy-driver "$@"; }
+# $DEBUG_BIN
+need_debug() { with_clippy cargo build --locked; }
 
-# Both optimised builds write target/release/meridian, so each keeps a copy. Their other artefacts coexist.
-build_optimised() {
-  cargo build --release --locked "${@:2}"
-  install -D "$CARGO_TARGET_DIR/release/meridian" "$1"
+# The test programs, xtask and $DEBUG_BIN. `cargo metadata` also reads the crates of other platforms.
+need_tests() {
+  local binary
+  cargo fetch --locked --quiet
+  need_debug
+  binary=$(stat --format=%i "$DEBUG_BIN")
+  with_clippy cargo test --workspace --locked --no-run 2>&1 | sed -u '/^ *Executable /d'
+  [ "$(stat --format=%i "$DEBUG_BIN")" = "$binary" ] || fail 'the tests do not share the build of cargo run'
 }
 
-# The test programs and $DEBUG_BIN.
-cost debug 7 12
-need_debug() { with_clippy cargo test --workspace --locked --no-run 2>&1 | tee "$WORK/build.log" | sed -u '/^ *Executable /d'; }
+# seed_target FOLDER: starts another target folder with the libraries that the main one has built.
+# A build in the main folder would replace $DEBUG_BIN, and lock out the stages that call cargo.
+seed_target() {
+  [ ! -d "$1/debug" ] && [ -d "$CARGO_TARGET_DIR/debug/deps" ] || return 0
+  rm -rf "$1/partial"
+  mkdir -p "$1/partial/deps"
+  cp -a "$CARGO_TARGET_DIR"/debug/{.fingerprint,build} "$1/partial"
+  cp -a "$CARGO_TARGET_DIR"/debug/deps/*.* "$1/partial/deps"
+  mv "$1/partial" "$1/debug"
+}
 
-test_sdk() { with_clippy cargo test --locked --manifest-path scenarios/sdk/Cargo.toml "$@"; }
+# $OPTIMISED_BIN, which has assertions and mutants.
+need_optimised() { cargo build --locked --profile simulation; }
 
-cost sdk 0 5
-need_sdk() { test_sdk --no-run 2>&1 | tee "$WORK/sdk.log"; }
+# The Rust SDK has its own folder, so that its build does not lock out the stages that call cargo.
+test_sdk() { CARGO_TARGET_DIR="$CACHE/target/sdk" with_clippy cargo test --locked --manifest-path scenarios/sdk/Cargo.toml "$@"; }
 
-# The two optimised builds start while other stages wait, `assertions` first; the costs are the remainder.
-cost release 4 8
-need_release() { build_optimised "$RELEASE_BIN"; }
+need_sdk() { without_warnings test_sdk --no-run; }
 
-cost assertions 1 4
-need_assertions() { build_optimised "$ASSERTIONS_BIN" --config .ci/assertions.toml; }
-
-cost postgres 0 1
 need_postgres() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql; }
 
-cost mysql 0 1
 need_mysql() { conda_install mysql-server 8.4.2 mysqld; }
 
 # The core packages start no service.
-cost mariadb 0 0
 need_mariadb() { [ -x /usr/sbin/mariadbd ] || apt_install --no-install-recommends mariadb-server-core mariadb-client-core; }
 
 # Transaction mode needs PgBouncer 1.21. Debian 12 has 1.18 and conda-forge has none, so this builds
@@ -86,48 +92,37 @@ build_pgbouncer() (
   install -D pgbouncer "$1"
 )
 
-cost pgbouncer 0 1
 need_pgbouncer() {
   local program="$CACHE/tools/pgbouncer/pgbouncer"
   "$program" --version >/dev/null 2>&1 || build_pgbouncer "$program"
-  # A copy, because the test runs it as a user who cannot enter root's home folder.
-  export PGBOUNCER="$WORK/bin/pgbouncer"
-  install -D "$program" "$PGBOUNCER"
 }
 
-cost systemd 0 0
 need_systemd() { command -v systemd-analyze >/dev/null || apt_install --no-install-recommends systemd; }
 
-cost shell-tools 0 0
 need_shell_tools() { { command -v curl && command -v jq && command -v pgrep; } >/dev/null || apt_install curl jq procps; }
 
-cost python 0 0
 need_python() { pip_install -r scenarios/python/requirements.txt; }
 
-# The cold cost includes `cargo doc` checking the third-party crates.
-cost linters 0 3
-need_linters() {
+need_style_tools() {
   pip_install -r scenarios/console/requirements.txt -r scenarios/deploy/requirements.txt \
     -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1
-  conda_install cargo-deny 0.19.0 cargo-deny
   conda_install shellcheck 0.11.0 shellcheck
 }
 
-cost temporal-server 0 5
+need_cargo_deny() { conda_install cargo-deny 0.19.0 cargo-deny; }
+
 need_temporal_server() { PYTHONPATH=scenarios/compat python3 -c 'import servers; servers.temporal_server()'; }
 
-cost opensearch 0 1
 need_opensearch() {
   command -v java >/dev/null || apt_install default-jre-headless
-  conda_install opensearch 2.19.1 opensearch
+  conda_unpack opensearch 2.19.1 opensearch
 }
 
-cost search-engines 0 2
 need_search_engines() {
   local version
   pip_install botocore==1.45.8
   command -v mvn >/dev/null || apt_install maven default-jre-headless
-  for version in 2.19.1 3.5.0; do conda_install opensearch "$version" opensearch; done
+  for version in 2.19.1 3.5.0; do conda_unpack opensearch "$version" opensearch; done
   for version in 7.17.28 8.15.5; do
     [ -x "$CACHE/tools/elasticsearch-$version/bin/elasticsearch" ] || mvn --quiet dependency:unpack \
       -Dartifact="org.elasticsearch.distribution.integ-test-zip:elasticsearch:$version:zip" \
@@ -135,12 +130,11 @@ need_search_engines() {
   done
 }
 
-cost cassandra 0 1
 need_cassandra() {
   local version prefix
   pip_install -r scenarios/cassandra/requirements.txt
   command -v mvn >/dev/null || apt_install maven default-jre-headless
-  for version in 11 17; do (conda_install openjdk "$version" java); done
+  for version in 11 17; do conda_unpack openjdk "$version" java; done
   for version in 4.1.10 5.0.9; do
     prefix="$CACHE/tools/cassandra-$version"
     [ ! -d "$prefix/lib" ] || continue
@@ -152,90 +146,76 @@ need_cassandra() {
 
 # Cassandra's driver selects other features of shared crates, so builds with it have their own folder.
 export CASSANDRA_TARGET="$CACHE/target/cassandra"
-with_cassandra() { CARGO_TARGET_DIR=$CASSANDRA_TARGET CARGO_PROFILE_DEV_DEBUG=false with_clippy "$@"; }
+with_cassandra() { CARGO_TARGET_DIR=$CASSANDRA_TARGET with_clippy "$@"; }
 
 build_with_cassandra() {
-  with_cassandra cargo "$@" --locked 2>&1 | tee "$WORK/build.log"
-  if grep -E 'generated [0-9]+ warning' "$WORK/build.log"; then fail 'the build printed warnings'; fi
+  seed_target "$CASSANDRA_TARGET"
+  without_warnings with_cassandra cargo "$@" --locked
 }
 
-cost cassandra-tests 1 4
 need_cassandra_tests() { build_with_cassandra test -p schema-cassandra --features driver --no-run; }
 
-cost cassandra-server 3 6
 need_cassandra_server() { build_with_cassandra build --features cassandra; }
 
-cost object-stores 0 1
 need_object_stores() {
   pip_install botocore==1.45.8 gcp-storage-emulator==2026.7.19
   conda_install minio-server 2025.01.20 minio
   need_faketime
 }
 
-cost faketime 0 0
 need_faketime() { compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || apt_install libfaketime; }
 
-cost temporal-cli 0 1
 need_temporal_cli() { conda_install temporalio-cli 1.7.0 temporal; }
 
-cost browser 0 1
 need_browser() {
   { command -v chromium && command -v chromedriver; } >/dev/null || apt_install chromium chromium-driver
   pip_install -r scenarios/console/requirements.txt
 }
 
-# scenarios/webui/webui.py builds the Web UI's server itself; only the cost is declared here.
-cost webui-server 0 2
-need_webui_server() { :; }
+# The scripts of the stages build these programs again, without a network. That needs filled caches.
+need_webui_server() { go -C scenarios/webui build -buildvcs=false -o "$WORK/webui" .; }
 
-cost rust-sdk-tests 0 6
+need_trial_workers() {
+  { command -v mvn && command -v javac; } >/dev/null || apt_install maven default-jdk-headless
+  PYTHONPATH=scenarios/trial python3 -c 'import pathlib, sys, workers
+for build in workers.BUILDERS.values(): build(pathlib.Path(sys.argv[1]))' "$WORK"
+}
+
 need_rust_sdk_tests() { PYTHONPATH=scenarios/compat python3 -c 'import sdk_core; sdk_core.built()'; }
 
-cost omes 0 2
 need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'; }
 
 # build_releases SLICE: builds these releases of scenarios/upgrade/releases.py.
-build_releases() { PYTHONPATH=scenarios/upgrade python3 -c "from releases import RELEASES; [r.binary() for r in RELEASES[$1]]"; }
-
-cost last-release 0 6
-need_last_release() { build_releases -1:; }
-
-cost older-releases 0 9
-need_older_releases() { build_releases :-1; }
-
-cost haproxy 0 0
-need_haproxy() { command -v haproxy >/dev/null || apt_install haproxy; }
-
-cost iproute 0 0
-need_iproute() { command -v ip >/dev/null || apt_install iproute2; }
-
-# check_deployment SCRIPT BINARY [ARGUMENT...]: runs a script of scenarios/deploy, with loopback only.
-check_deployment() {
-  WORK=$WORK MERIDIAN_BIN=$2 PYTHONPATH=scenarios/python:scenarios/frozen:scenarios/manual no_proxy='*' \
-    unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
+build_releases() {
+  seed_target "$CACHE/releases/target"
+  PYTHONPATH=scenarios/upgrade python3 -c "from releases import RELEASES; [r.binary() for r in RELEASES[$1]]"
 }
 
-cost image-tools 0 1
+need_last_release() { build_releases -1:; }
+
+need_older_releases() { build_releases :-1; }
+
+need_haproxy() { command -v haproxy >/dev/null || apt_install haproxy; }
+
+need_iproute() { command -v ip >/dev/null || apt_install iproute2; }
+
 need_image_tools() {
   command -v buildah >/dev/null || apt_install --no-install-recommends buildah
   conda_install docker-compose 5.5.1 docker-compose
 }
 
-cost kubernetes 0 1
 need_kubernetes() {
   conda_install kubernetes-helm 3.19.0 helm
   conda_install kubernetes-server 1.34.3 kube-apiserver
   need_etcd
 }
 
-cost etcd 0 1
 need_etcd() {
   conda_install etcd 3.4.16 etcd
   conda_install etcd 3.4.16 etcdctl
 }
 
 # The package is only unpacked, because installing it starts a service.
-cost prometheus 0 0
 need_prometheus() {
   local prefix="$CACHE/tools/prometheus"
   if [ ! -x "$prefix/usr/bin/promtool" ]; then
@@ -243,14 +223,13 @@ need_prometheus() {
     apt-get -o DPkg::Lock::Timeout=300 update -qq
     (cd "$WORK" && apt-get download -qq prometheus && dpkg -x prometheus_*.deb "$prefix")
   fi
-  PATH="$prefix/usr/bin:$PATH"
+  add_to_path "$prefix"/usr/bin/{prometheus,promtool}
 }
 
-cost telemetry-receivers 0 0
 need_telemetry_receivers() {
   local prefix="$CACHE/tools/statsd"
   pip_install -r scenarios/deploy/requirements.txt
   command -v npm >/dev/null || apt_install npm
   [ -x "$prefix/node_modules/.bin/statsd" ] || npm install --silent --omit=optional --prefix "$prefix" statsd@0.9.0
-  PATH="$prefix/node_modules/.bin:$PATH"
+  add_to_path "$prefix/node_modules/.bin/statsd"
 }

@@ -1,46 +1,20 @@
 #!/usr/bin/env bash
-# Runs one stage, or with --prepare only the given needs. Called by .ci/run, from the root of the clone.
-# A stage writes its logs and reports to the empty folder $WORK.
+# `stage.sh need|stage NAME` is the process of one need or stage, with the functions that stages share.
+# It runs in the root of the clone, and writes its logs and reports to the empty folder $WORK.
 set -euo pipefail
 CI_DIR=$PWD/.ci
-# shellcheck source=.ci/plan.sh
-source "$CI_DIR/plan.sh"
+# shellcheck source=.ci/catalog.sh
+source "$CI_DIR/catalog.sh"
+# shellcheck source=.ci/environment.sh
+source "$CI_DIR/environment.sh"
 # shellcheck source=.ci/needs.sh
 source "$CI_DIR/needs.sh"
+export MERIDIAN_NO_SKIPS=1
 
-# These paths are fixed because cargo and Go rebuild a package when its path changes.
-export CARGO_HOME="$CACHE/cargo-home" CARGO_TARGET_DIR="$CACHE/target" CARGO_INCREMENTAL=0 CARGO_TERM_COLOR=never
-export GOCACHE="$CACHE/go-build" GOMODCACHE="$CACHE/go-mod" GOFLAGS=-modcacherw
-export PYTHONUNBUFFERED=1 MERIDIAN_NO_SKIPS=1
-unset MERIDIAN_BLESS
-# Both CLIs would otherwise connect with the variables and profiles of the user.
-unset TEMPORAL_ADDRESS TEMPORAL_API_KEY TEMPORAL_NAMESPACE TEMPORAL_PROFILE "${!TEMPORAL_TLS@}" "${!TEMPORAL_GRPC_META_@}"
-export TEMPORAL_CONFIG_FILE=/dev/null
-
-fail() {
-  echo "error: $*" >&2
-  exit 1
-}
-
-# fail_with_log FILE MESSAGE
-fail_with_log() {
-  tail -n 60 "$1" >&2
-  fail "$2 (log: $1)"
-}
-
-# Runs a command with its standard error in a log, of which only a failure prints the end.
-with_log() {
-  "$@" 2>"$WORK/stderr.log" || fail_with_log "$WORK/stderr.log" "exit code $? from: $*"
-}
-
-# Runs a command for each line of standard input, with the line's words as further arguments.
-# Continues after a failure, and fails at the end.
-for_each_line() {
-  local words failed=()
-  while read -ra words; do
-    "$@" "${words[@]}" </dev/null || failed+=("${words[*]};")
-  done
-  [ ${#failed[@]} -eq 0 ] || fail "failed: ${failed[*]}"
+# check_deployment SCRIPT BINARY [ARGUMENT...]: runs a script of scenarios/deploy, with loopback only.
+check_deployment() {
+  MERIDIAN_BIN=$2 PYTHONPATH=scenarios/python:scenarios/frozen:scenarios/manual no_proxy='*' \
+    unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
 }
 
 # Runs a `meridian up` command in the background and waits until it serves. Its output is in $WORK/up.out.
@@ -60,30 +34,11 @@ start_up() {
 stop_up() {
   kill -INT "$UP_PID"
   wait "$UP_PID" || fail_with_log "$WORK/up.log" "meridian up exited with $? after Ctrl-C"
-  UP_PID=
 }
 
-# Frees the server's ports before the next stage starts.
-UP_PID=
-trap '[ -z "$UP_PID" ] || { kill -TERM "$UP_PID" && wait "$UP_PID"; } 2>/dev/null || true' EXIT
-
-prepare() {
-  local need
-  for need in "$@"; do
-    "need_${need//-/_}"
-    record_need "$need"
-  done
-}
-
-if [ "$1" = --prepare ]; then
-  prepare "${@:2}"
+if [ "$1" = need ]; then
+  "need_${2//-/_}"
 else
-  STAGE=$1
-  # shellcheck source=/dev/null
-  source "$CI_DIR"/stages/[0-9][0-9]-"$STAGE".sh
-  read -ra stage_needs <<<"${NEEDS[$STAGE]:-}"
-  prepare "${stage_needs[@]}"
-  SECONDS=0
+  load_stage "$2"
   run
-  record_pass "$STAGE" "$EPOCHSECONDS" "$SECONDS"
 fi

@@ -1,77 +1,117 @@
 #!/usr/bin/env bash
 # Tests .ci/run on a throwaway repository with made-up stages.
+# shellcheck disable=SC2016 # the stages expand their own variables
 set -euo pipefail
 ci=$(cd "$(dirname "$0")/.." && pwd)
-HOME=$(mktemp -d)
-trap 'rm -rf "$HOME"' EXIT
-export HOME TMPDIR=$HOME
-mkdir -p "$HOME/repo/.ci/stages"
-cd "$HOME/repo"
-cp "$ci"/{run,plan.sh,stage.sh,needs.sh} .ci/
+
+# Every stage of this repository is in the base or in exactly one slice.
+diff <(bash "$ci/run" list | awk '/^ / { print $1 }' | sort) <(basename --suffix=.sh "$ci"/stages/* | sort)
+
+home=$(mktemp -d)
+trap 'rm -rf "$home"' EXIT
+export HOME=$home TMPDIR=$home
+mkdir -p "$home/repo/.ci/stages"
+cd "$home/repo"
+cp "$ci"/{run,*.sh} .ci/
 git init --quiet --initial-branch=main
 
-# add_stage FILE KIND MINUTES BODY [DECLARATION]
-add_stage() { printf 'stage %s %s about\n%s\nrun() { %s; }\n' "$2" "$3" "${5:-}" "$4" >".ci/stages/$1.sh"; }
+# add_stage NAME KIND BODY [NEEDS]
+add_stage() { printf 'stage %s about\nneeds %s\nrun() { %s; }\n' "$2" "${4:-}" "$3" >".ci/stages/$1.sh"; }
 
-# Commits one day after the previous commit, so only this commit's changes are recent.
-day=10
 commit() {
   git add --all
-  GIT_COMMITTER_DATE="2030-01-$((day += 1))T00:00:00Z" git -c user.name=test -c user.email=test@example.com \
-    commit --quiet --allow-empty --message test
+  git -c user.name=test -c user.email=test@example.com commit --quiet --allow-empty --message test
 }
 
 # check EXIT_CODE 'ARGUMENTS' PATTERN...
 check() {
   local status=0 arguments pattern
   read -ra arguments <<<"$2"
-  bash .ci/run "${arguments[@]}" >"$HOME/out" 2>&1 || status=$?
+  bash .ci/run "${arguments[@]}" >"$home/out" 2>&1 || status=$?
   for pattern in "${@:3}"; do
-    [ "$status" = "$1" ] && grep -qE -- "$pattern" "$HOME/out" && continue
-    cat "$HOME/out"
+    [ "$status" = "$1" ] && grep -qE -- "$pattern" "$home/out" && continue
+    cat "$home/out"
     echo "error: '.ci/run $2' exited with $status; expected $1 and a line that matches: $pattern"
     exit 1
   done
 }
 
-add_stage 10-base core 70 'stat --format="mtime %y" .ci/run; [ ! -e stray ]; touch stray'
-add_stage 20-a heavy 15 true 'covers a.txt'
-add_stage 21-b heavy 15 true 'covers b.txt'
-commit
-# Stage a outlasts the deadline of this copy, and stage b does not fit its budget.
-add_stage 20-a heavy 0 'sleep 60' 'covers a.txt'
-echo 'BUDGET=8 DEADLINE=9' >>.ci/plan.sh
-commit
-check 0 '' '^base .*passed' '^a .*out of time$' '^did not run: b$'
-mtime=$(grep -o '^mtime [^+]*' "$HOME/out")
-check 0 list '^base .* yes +20[0-9-]+ ' '^a .* never '
-cp "$ci/plan.sh" .ci/
-add_stage 20-a heavy 15 true 'covers a.txt'
+await_file() { timeout 60 sh -c 'until [ -s "$0" ]; do sleep 0.1; done' "$1"; }
+export -f await_file
 
-# The real clock decides: the core stage takes far less than its declared minutes. Changed files go first.
+add_stage always alone 'stat --format="mtime %y" .ci/run; [ ! -e stray ]; touch stray'
+for name in a b c; do add_stage "$name" waits true; done
+printf 'base always\nfirst a\nsecond b c\n' >.ci/slices
+echo first >.ci/current-slice
 commit
-touch b.txt && commit
-check 0 '' '^did not run: none$' "^$mtime"
-[ "$(grep -oE '^== [ab]: passed' "$HOME/out" | xargs)" = '== b: passed == a: passed' ]
-check 0 all '^did not run: none$'
-check 0 b '^did not run: base a$'
-check 2 c "unknown stage 'c'"
 
-# A failing command fails its stage and the run, and later stages still run.
-add_stage 20-a heavy 15 'false; true' && commit
+# A run has the base and the committed slice. The clone is clean, and keeps the times of its files.
+check 0 '' '^always +[0-9]+ +[0-9]+ +passed' '^a .*passed' '^stages: 2 passed'
+mtime=$(grep -o '^mtime [^+]*' "$home/out")
+check 0 advance 'now second'
+check 0 '' 'stages: always a;' '^warning: uncommitted'
+commit
+check 0 '' 'stages: always b c;' "^$mtime"
+rm -r "$home/.cache"
+check 0 '' 'stages: always b c;'
+check 0 'slice first' 'stages: always a;'
+check 0 advance 'now first'
+check 0 all '^stages: 4 passed'
+check 0 'b b' '^stages: 1 passed'
+check 2 d "unknown stage 'd'"
+check 2 'slice third' "unknown slice 'third'"
+
+# A stage that could never run fails every command.
+add_stage d heavy true nothing
+check 1 '' "lists stage 'd' 0 times" "'d' must declare its kind" "'d' needs 'nothing'"
+rm .ci/stages/d.sh
+echo 'third a d' >>.ci/slices
+check 1 list "lists stage 'a' 2 times" 'stages/d.sh does not exist'
+git checkout --quiet .ci/slices
+
+# A failing command fails its stage and the run. Later stages still run, and the slice runs again.
+add_stage a waits 'false; true' && commit
 check 1 all '^a .*FAILED' '^b .*passed' '^failed: a '
-add_stage 20-a heavy 15 'printf "false\ntrue\n" | for_each_line env' && commit
-check 1 a '^error: failed: false;'
-add_stage 20-a heavy 15 'start_up sh -c "echo Ctrl-C; exec sleep 60"; false' && commit
-check 1 a '^failed: a '
-
-# A failure before the deadline fails the default run.
 check 1 '' '^failed: a '
+add_stage a computes 'printf "false\ntrue\n" | for_each_line env' && commit
+check 1 a '^error: failed: false;'
 
-# A stage does not wait for a background build that it does not need.
-echo 'need_release() { sleep 600; }' >>.ci/needs.sh
-add_stage 09-waits core 1 true overlaps_builds
-add_stage 20-a heavy 99 true 'needs release' && commit
-rm -r "$HOME/.cache/meridian/record"
-check 0 '' '^building in the background: release$' '^did not run: a$' '^total +0\.'
+# A need runs once. Its failure fails only the stages that have the need.
+echo 'need_broken() { echo attempt >>"$HOME/attempts"; false; true; }' >>.ci/needs.sh
+add_stage a waits true broken
+add_stage b alone true broken && commit
+check 1 'a b c' '^a .*FAILED \(needs broken' '^c .*passed' '^failed: a b '
+[ "$(<"$home/attempts")" = attempt ]
+
+# Two waiting stages and a build all run at the same time, each in another network. The stage that
+# runs alone starts after them.
+meet() {
+  local name
+  readlink /proc/self/ns/net >"$HOME/net-$1"
+  for name in a b build; do await_file "$HOME/net-$name"; done
+}
+export -f meet
+echo 'need_build() { meet build; }' >>.ci/needs.sh
+add_stage a waits 'meet a; sleep 1; touch "$HOME/a-ended"'
+add_stage b waits 'meet b; ip address show lo | grep 127.0.0.1'
+add_stage c alone '[ -e "$HOME/a-ended" ]' build && commit
+check 0 'c a b' '^stages: 3 passed' '^a +[1-9]'
+[ "$(sort -u "$home"/net-* | wc -l)" -eq 3 ]
+
+# No waiting stage runs beside a busy one.
+add_stage a waits 'flock --nonblock --shared "$HOME/cpu" sleep 1'
+add_stage b busy 'flock --nonblock "$HOME/cpu" sleep 1'
+cp .ci/stages/{a,c}.sh && commit
+check 0 'a b c' '^stages: 3 passed'
+
+# Neither a failed stage nor an interrupted run leaves a server behind. The server holds a lock.
+server='flock "$HOME/server" sh -c "echo Ctrl-C | tee $HOME/started; sleep 600"'
+add_stage a waits "start_up $server; false"
+add_stage b waits "$server" && commit
+check 1 a '^failed: a '
+flock --timeout 60 "$home/server" rm "$home/started"
+bash .ci/run b >"$home/out" 2>&1 &
+await_file "$home/started"
+kill -TERM $!
+flock --timeout 60 "$home/server" true
 echo 'the runner passed its tests'

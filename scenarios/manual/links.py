@@ -81,7 +81,7 @@ def fault(root: Path, tracked: set[str], source: str, link: str) -> str | None:
 
 def check(root: Path) -> tuple[int, list[str]]:
     """Returns the number of correct links, and a message for each broken one."""
-    listed = subprocess.check_output(["git", "ls-files", "-z"], cwd=root, text=True).split("\0")
+    listed = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=root, text=True).split("\0")
     files = [name for name in listed if (root / name).is_file()]
     tracked = {*files, *(folder.as_posix() for name in files for folder in Path(name).parents)}
     passed, faults = 0, []

@@ -1,5 +1,0 @@
-# shellcheck shell=bash
-stage core 2 'upgrades from the last release under SDK load'
-needs postgres debug python last-release
-
-run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/upgrade/run.py --from last; }

@@ -1,0 +1,9 @@
+# shellcheck shell=bash
+stage waits 'Meridian and Temporal Server read the file and S3 archives of each other'
+needs python object-stores temporal-server temporal-cli debug
+
+run() {
+  local temporal
+  temporal=$(PYTHONPATH=scenarios/compat python3 -c 'import servers; print(servers.temporal_server())')
+  MERIDIAN_BIN=$DEBUG_BIN TEMPORAL_SERVER=$temporal "$PYTHON" scenarios/archival/run.py temporal
+}

@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+stage waits 'the application trial with automatic failover and etcd'
+needs postgres optimised python etcd haproxy
+
+run() {
+  MERIDIAN_BIN=$OPTIMISED_BIN "$PYTHON" scenarios/trial/run.py --automatic
+  MERIDIAN_BIN=$OPTIMISED_BIN "$PYTHON" scenarios/trial/restored_witness.py
+}

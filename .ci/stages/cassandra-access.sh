@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+stage waits 'the server on Cassandra: logins and TLS'
+needs cassandra cassandra-server postgres python
+
+run() {
+  export MERIDIAN_BIN="$CASSANDRA_TARGET/debug/meridian"
+  with_log "$PYTHON" scenarios/cassandra/run.py access
+}

@@ -1,0 +1,5 @@
+# shellcheck shell=bash
+stage computes 'the drills catch every deliberate defect'
+needs optimised
+
+run() { "$OPTIMISED_BIN" drill mutants --out "$WORK"; }

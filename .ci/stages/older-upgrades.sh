@@ -1,0 +1,5 @@
+# shellcheck shell=bash
+stage waits 'upgrades from the earlier releases under SDK load'
+needs postgres debug python older-releases
+
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/upgrade/run.py --from older; }

@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+stage waits 'the omes scenarios, with the Go SDK'
+needs debug python omes
+
+run() {
+  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/compat/suites.py --suite go --on meridian --check \
+    || fail_with_log "$CACHE/compat/suites/temporalio-omes-in-go/meridian/output" 'an omes scenario failed'
+}

@@ -1,0 +1,5 @@
+# shellcheck shell=bash
+stage waits "the Rust SDK's integration tests"
+needs debug python rust-sdk-tests
+
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/compat/suites.py --on meridian --check; }

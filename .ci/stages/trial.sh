@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+stage waits 'the short application trial: Python workers get correct results through failovers'
+needs postgres debug python haproxy
+
+run() {
+  "$PYTHON" -m unittest discover -s scenarios/trial
+  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/trial/run.py --short
+}

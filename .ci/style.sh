@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# `.ci/run style`: the checks that compile nothing, on the files of the current folder.
+set -euo pipefail
+# shellcheck source=.ci/environment.sh
+source .ci/environment.sh
+# shellcheck source=.ci/needs.sh
+source .ci/needs.sh
+
+check_rustfmt() { cargo fmt --all --check && cargo fmt --check --manifest-path scenarios/sdk/Cargo.toml; }
+check_links() { "$PYTHON" scenarios/manual/links.py; }
+check_ruff() { linted_files '*.py' | xargs -r -d '\n' "$PYTHON" -m ruff check --quiet --no-cache --target-version py311; }
+check_shellcheck() { linted_files '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources; }
+
+# One call for each folder, because scripts in different folders share names such as run.py.
+# The calls share a cache, so that only the first one analyses the SDK.
+check_mypy() {
+  local files folder status=0
+  local imported=scenarios/python:scenarios/frozen:scenarios/compat:scenarios/interop:scenarios/upgrade:scenarios/webui:scenarios/visibility:scenarios/manual
+  files=$(linted_files '*.py' ':!*/tests/*' ':!*/test_*.py' ':!*_test.py' | sed 's|^|./|')
+  for folder in $(xargs -r dirname <<<"$files" | sort -u); do
+    grep -x "$folder/[^/]*" <<<"$files" | MYPYPATH=$imported xargs "$PYTHON" -m mypy \
+      --cache-dir "$CACHE/mypy" --disallow-untyped-defs --follow-imports silent --no-error-summary || status=1
+  done
+  return "$status"
+}
+
+check_gofmt() {
+  local diff
+  diff=$(linted_files '*.go' | xargs -r -d '\n' gofmt -d 2>&1) && [ -z "$diff" ] && return
+  echo "$diff"
+  return 1
+}
+
+check() {
+  echo "-- $1"
+  "check_$1"
+}
+
+need_style_tools
+# mypy takes about as long as the other checks together.
+for_each_line check <<<mypy &
+status=0
+printf '%s\n' ruff gofmt links shellcheck rustfmt | for_each_line check || status=1
+wait $! || status=1
+[ "$status" -eq 0 ] || exit 1
+echo "style passed in $SECONDS s"
