@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage waits 'the short form of scenarios/drills, on real processes'
+stage busy 'the short form of scenarios/drills, on real processes'
 needs postgres debug
 
 run() {

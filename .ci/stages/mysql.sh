@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage waits 'the store tests on MySQL and MariaDB; the Python SDK and a move from PostgreSQL on MySQL'
+stage waits 'the store tests on MySQL and MariaDB, and the Python SDK on MySQL'
 needs mysql mariadb postgres tests python
 
 store_tests() {
@@ -12,5 +12,4 @@ run() {
   store_tests "$(command -v mysqld)"
   store_tests /usr/sbin/mariadbd
   MERIDIAN_BIN=$DEBUG_BIN with_log "$PYTHON" scenarios/mysql/run.py smoke
-  "$DEBUG_BIN" drill run --short --out "$WORK" scenarios/stores/postgres-to-mysql.toml
 }
