@@ -78,6 +78,12 @@ impl Namespace {
         sync.standby.filter(|_| SyncPhase::Enforced <= sync.phase)
     }
 
+    /// Whether a write of `version` that this cluster does not have was never acknowledged. After a
+    /// rollback of its database, this cluster can no longer tell.
+    pub fn is_fenced(&self, version: FailoverVersion) -> bool {
+        self.fenced_version == Some(version) && !self.is_held_since_restore()
+    }
+
     /// Returns the epoch for which the witness's register was or is being armed. Empty if none.
     pub fn sync_epoch(&self) -> &str {
         let stored = self.data.get(SYNC_PHASE_KEY);

@@ -73,6 +73,10 @@ pub struct Namespace {
     /// The highest failover version that was reached without a handover; 0 for none. Workers may have
     /// cached lost events of the runs that began under a lower version. The higher value wins a merge.
     pub rewind_version: FailoverVersion,
+    /// The failover version that this cluster took over from while it had every acknowledged write.
+    /// No caller has seen a write of that version that arrives later. The next failover clears it.
+    /// Not replicated.
+    pub fenced_version: Option<FailoverVersion>,
     /// The last failovers, oldest first.
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.

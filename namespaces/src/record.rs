@@ -87,6 +87,8 @@ struct Row {
     rewind_version: i64,
     #[prost(btree_map = "string, message", tag = "32")]
     deployment_records: BTreeMap<String, RecordId>,
+    #[prost(int64, optional, tag = "33")]
+    fenced_version: Option<i64>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -178,6 +180,7 @@ impl Namespace {
             held_by_rollback: self.held_by_rollback,
             suspect_versions: self.suspect_versions.to_wire(),
             rewind_version: self.rewind_version.get(),
+            fenced_version: self.fenced_version.map(FailoverVersion::get),
             deployment_records: self.deployment_records.to_row(),
             task_queues: Some(task_queue::to_message(self, deployments))
                 .filter(|all| *all != Default::default()),
@@ -234,6 +237,7 @@ impl Namespace {
             held_by_rollback: row.held_by_rollback,
             suspect_versions: row.suspect_versions.into_iter().collect(),
             rewind_version: FailoverVersion::new(row.rewind_version),
+            fenced_version: row.fenced_version.map(FailoverVersion::new),
             worker_versioning: std::mem::take(&mut task_queues.versioning),
             deployments: std::mem::take(&mut task_queues.deployments).into(),
             deployment_records: DeploymentRecords::from_row(row.deployment_records),
@@ -310,6 +314,7 @@ mod tests {
             held_by_rollback: true,
             suspect_versions: [("west".to_owned(), 101)].into_iter().collect(),
             rewind_version: FailoverVersion::new(102),
+            fenced_version: Some(FailoverVersion::new(101)),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),

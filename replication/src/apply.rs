@@ -22,6 +22,7 @@ mod again;
 mod backfill;
 mod base;
 mod check;
+mod claim;
 mod context;
 mod deleted;
 mod deletion;
@@ -308,6 +309,13 @@ impl Applier {
                         if !events.is_empty() {
                             return Err(ApplyError::PassedOver(events));
                         }
+                    } else {
+                        progress.creates_run = true;
+                    }
+                    // A claim would cut short the history that this task is still fetching.
+                    if !progress.creates_run && claim::claim_run(txn, work).await? {
+                        // The next round forks the branch, which it reads from the store.
+                        return Ok(Some(absorb::Absorbed::default()));
                     }
                     let late = ledger::LateBatches::find(txn, work, &here).await?;
                     let before = ledger::Placement::read(txn, &work.key.run_id).await?;

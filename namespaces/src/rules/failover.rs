@@ -36,6 +36,7 @@ pub(crate) fn fail_over(
     raise(topology, namespace, stamp)?;
     if moved {
         remember(namespace, stamp);
+        namespace.fenced_version = None;
         if !is_handed_over {
             namespace.rewind_version = namespace.failover_version;
         }

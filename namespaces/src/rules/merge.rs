@@ -287,6 +287,7 @@ impl<'a> Message<'a> {
     }
 
     fn apply_failover(&self, namespace: &mut Namespace) {
+        namespace.fenced_version = None;
         namespace.active_cluster = self.replication.active_cluster_name.as_str().into();
         namespace.handover = self.replication.state() == ReplicationState::Handover;
         if !namespace.handover {

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use proto_ids::{ClusterName, Timestamp};
+use proto_ids::{ClusterName, FormatLevel, Timestamp};
 use proto_messages::{
     attributes::Aliases,
     temporal::api::{
@@ -70,6 +70,8 @@ pub struct ReplicationChange {
     pub is_announced: bool,
     /// The witness's register already allows this change.
     pub has_witness_consent: bool,
+    /// The new active cluster is known to have every acknowledged write.
+    pub is_in_sync: bool,
 }
 
 /// Why a field gets no second name.
@@ -161,6 +163,11 @@ pub fn update(
         }
         if wanted.replication.is_announced && !before.is_held_since_restore() {
             after.rewind_version = before.rewind_version;
+        }
+        let takes_over = *to == topology.current && before.confirming_standby() == Some(to);
+        let level = topology.clusters.get(to).and_then(|own| own.format_level);
+        if takes_over && wanted.replication.is_in_sync && Some(FormatLevel::V6) <= level {
+            after.fenced_version = Some(before.failover_version);
         }
     }
     match before.is_global && fails_over {

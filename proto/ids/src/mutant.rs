@@ -90,6 +90,8 @@ mutants! {
     AnswerBeforeConfirmation = "answer-before-confirmation",
     /// A standby that has become active continues to confirm the writes of the old failover version.
     OldVersionConfirmed = "old-version-confirmed",
+    /// The unconfirmed events of a deposed cluster extend the history of the new active cluster.
+    UnconfirmedEventsKept = "unconfirmed-events-kept",
     /// A standby takes over although the register does not say that it is in sync.
     TakeoverOutOfSync = "takeover-out-of-sync",
     /// The active cluster continues alone without changing the register.

@@ -411,6 +411,7 @@ impl ReplicationExtensionService for Extension {
                 active_cluster: namespace.active_cluster.to_string(),
                 failover_version: namespace.failover_version.get(),
                 is_partial: namespace.is_partial(),
+                fenced_version: namespace.fenced_version.map(|version| version.get()),
             }));
         }
         let mut there = deps.remotes.workflows(&cluster)?;
@@ -423,6 +424,7 @@ impl ReplicationExtensionService for Extension {
         };
         Ok(Response::new(GetNamespaceViewResponse {
             is_partial,
+            fenced_version: None,
             active_cluster: described
                 .replication_config
                 .unwrap_or_default()

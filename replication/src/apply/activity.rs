@@ -19,6 +19,7 @@ use tonic::Status;
 use super::{
     ROUNDS_MAX,
     backfill::Pulled,
+    claim,
     context::{Applier, ApplyTarget, Progress},
     deleted,
     error::ApplyError,
@@ -135,7 +136,9 @@ async fn take(
     if !run.activities.contains_key(&scheduled) {
         return Ok(Taken::Skipped);
     }
-    sync(txn, run_id, in_flight(attributes)).await
+    let incoming = in_flight(attributes);
+    claim::claim_activity(txn, run_id, &incoming).await?;
+    sync(txn, run_id, incoming).await
 }
 
 /// Takes over the state of an activity that is of the run's current branch.

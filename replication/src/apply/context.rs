@@ -50,6 +50,8 @@ pub struct Applier(pub(super) Arc<ApplyDeps>);
 pub(crate) struct Progress {
     /// Events written.
     pub(super) events: usize,
+    /// Whether the run was missing when the task arrived.
+    pub(super) creates_run: bool,
     /// The gap pulled last; the same gap again means that pulling does not close it.
     pub(super) gap: Option<Missing>,
     /// Set if the task failed because its events contradict the local copy.

@@ -151,11 +151,13 @@ async fn of_workflow(
         }
     }
     runs.sort_by_key(|run| run.order());
-    let current = winner.run(&workflow_id, "").await?;
+    let current = winner.run_after_claim(&workflow_id, "", &runs).await?;
     let mut receiver = Receiver::of(current.as_ref());
     let mut planned = Vec::new();
     for run in &runs {
-        let there = winner.run(&workflow_id, &run.run_id).await?;
+        let there = winner
+            .run_after_claim(&workflow_id, &run.run_id, &runs)
+            .await?;
         for lacking in rejoin::lacking(run, there.as_ref(), current.as_ref()) {
             planned.push(match lacking.loses {
                 true => {

@@ -82,5 +82,6 @@ async fn own(server: &Server, namespace: &str) -> Result<GetNamespaceViewRespons
         active_cluster: replication.active_cluster_name,
         failover_version: described.failover_version,
         is_partial: false,
+        fenced_version: None,
     })
 }

@@ -191,6 +191,7 @@ impl ReplicationExtensionService for Service {
             active_cluster: active_cluster.unwrap_or_else(|| "west".into()),
             failover_version: VERSION,
             is_partial: self.0.answers.is_partial,
+            fenced_version: None,
         }))
     }
 

@@ -38,6 +38,7 @@ pub use self::{
     },
     rule::{Condition, Rule},
     state::{Activities, ActivityInfo, Armed, Pause},
+    sync::ClaimActivity,
 };
 use super::Component;
 use crate::{Delta, MutableState, command::command, item::ItemId, task::TaskType};

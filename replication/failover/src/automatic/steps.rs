@@ -89,6 +89,7 @@ pub(super) async fn store(
         "ContinueAlone"
     } else {
         update.replication.active_cluster = member.here.clone();
+        update.replication.is_in_sync = true;
         // Audit queries find every forced failover under this name.
         "UpdateNamespace"
     };

@@ -113,7 +113,13 @@ async fn within_limits(
             Conclusion(Outcome::LossUnknown, String::new())
         }
         Ok(_) if request.dry_run => Conclusion(Outcome::Ready, String::new()),
-        Ok(_) => activate(context, request, journal).await,
+        Ok(_) => {
+            let change = ReplicationChange {
+                is_in_sync: !forecast.guarantee.is_empty(),
+                ..Default::default()
+            };
+            activate(context, request, change, journal).await
+        }
     }
 }
 
@@ -124,7 +130,7 @@ pub(super) async fn end_handover(
     journal: &Journal,
 ) -> Conclusion {
     if request.accept_unknown && !request.dry_run {
-        return activate(context, request, journal).await;
+        return activate(context, request, ReplicationChange::default(), journal).await;
     }
     let (name, target) = (&context.namespace.name, &context.target);
     let recovery = context
@@ -149,6 +155,7 @@ pub(super) async fn end_handover(
 async fn activate(
     context: &MoveContext,
     request: &StartOperationRequest,
+    change: ReplicationChange,
     journal: &Journal,
 ) -> Conclusion {
     let (audit, target) = (&context.deps.services().audit, &context.target);
@@ -156,7 +163,7 @@ async fn activate(
         Ok(begun) => begun,
         Err(refusal) => return failure(&refusal),
     };
-    let changed = match change_active(context).await {
+    let changed = match change_active(context, change).await {
         Ok(changed) => changed,
         Err(refusal) => {
             audit
@@ -203,7 +210,10 @@ fn audited_result(namespace: &Namespace, journal: &Journal) -> String {
 }
 
 /// Makes the target active, unless another failover has happened since the checks.
-async fn change_active(context: &MoveContext) -> Result<Arc<Namespace>, Refusal> {
+async fn change_active(
+    context: &MoveContext,
+    change: ReplicationChange,
+) -> Result<Arc<Namespace>, Refusal> {
     let manager = &context.deps.cluster().manager;
     let mut known = context.namespace.clone();
     loop {
@@ -211,7 +221,7 @@ async fn change_active(context: &MoveContext) -> Result<Arc<Namespace>, Refusal>
             replication: ReplicationChange {
                 active_cluster: context.target.clone(),
                 expected_version: Some(known.notification_version),
-                ..Default::default()
+                ..change.clone()
             },
             ..Default::default()
         };

@@ -67,6 +67,9 @@ pub(super) fn listing(event: &HistoryEvent) -> Option<Listing<'_>> {
             cluster_core::RESETTER => (Progress, &a.reason, &a.identity),
             _ => (Request, &a.reason, &a.identity),
         },
+        A::WorkflowExecutionOptionsUpdatedEventAttributes(a) if a.identity == SERVER_IDENTITY => {
+            return None;
+        }
         A::WorkflowExecutionOptionsUpdatedEventAttributes(a) => (Request, "", &a.identity),
         A::WorkflowExecutionPausedEventAttributes(a) => (Request, &a.reason, &a.identity),
         A::WorkflowExecutionUnpausedEventAttributes(a) => (Request, &a.reason, &a.identity),

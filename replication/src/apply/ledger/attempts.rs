@@ -20,6 +20,10 @@ pub(crate) async fn stage_repeated_attempt(
     here: &LocalCluster,
 ) -> Result<(), ApplyError> {
     let attempted_under = FailoverVersion::new(state.start_version);
+    // Such a state shows no attempt that this cluster has not either continued or listed as inherited.
+    if txn.namespace().is_fenced(attempted_under) {
+        return Ok(());
+    }
     // A state of another version has replaced the one that the sender wrote.
     let may_have_run =
         state.started_event_id != 0 || state.attempt != 1 || state.version != state.start_version;

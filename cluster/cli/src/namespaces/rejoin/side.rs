@@ -92,6 +92,23 @@ impl Side {
         Ok(found)
     }
 
+    /// Like [`Self::run`], with the event that this cluster will write before it stores the
+    /// unconfirmed events of the `late` runs.
+    pub(super) async fn run_after_claim(
+        &self,
+        workflow_id: &str,
+        run_id: &str,
+        late: &[Run],
+    ) -> anyhow::Result<Option<Run>> {
+        let mut found = self.run(workflow_id, run_id).await?;
+        if let (Some(run), Some(fenced)) = (&mut found, self.view.fenced_version) {
+            for late in late {
+                run.predict_claim(late, fenced.into(), self.view.failover_version.into());
+            }
+        }
+        Ok(found)
+    }
+
     /// A run, or without a run id the current one; none when it is not here.
     pub(crate) async fn run(&self, workflow_id: &str, run_id: &str) -> anyhow::Result<Option<Run>> {
         let request = DescribeMutableStateRequest {
