@@ -142,6 +142,8 @@ pub struct Limits {
     /// Whether a completion's new activities may be handed back with its answer when the worker asks for it
     /// (off until the caller can carry them).
     pub eager_activities: bool,
+    /// Whether a response waits until a standby has stored the decision.
+    pub waits_for_standby: bool,
     /// How long a chain of workflow tasks that only keep themselves alive may last (30 min).
     pub workflow_task_heartbeat_timeout: Duration,
     /// The names of the namespace's custom search attributes: commands have names, events the fields behind them.
@@ -261,6 +263,7 @@ impl Default for Limits {
             continue_as_new_min_interval: Duration::from_secs(1),
             reset_points_limit: 20,
             eager_activities: false,
+            waits_for_standby: false,
             workflow_task_heartbeat_timeout: Duration::from_secs(1_800),
             search_attribute_aliases: Aliases::default(),
             other_namespaces: Vec::new(),

@@ -23,6 +23,7 @@ use crate::{
     attempts::AttemptMeters,
     change,
     completion_pages::CompletionPages,
+    deliveries::Deliveries,
     error::{self, HistoryError},
     message_waiters::MessageWaiters,
     metrics::Meters,
@@ -66,6 +67,8 @@ pub struct Engine {
     pub message_waiters: MessageWaiters,
     /// Completions of workflow tasks that wait for their last page.
     pub completion_pages: CompletionPages,
+    /// Started tasks whose responses wait for a standby.
+    pub deliveries: Deliveries,
     /// Shows that this host can commit.
     pub probe: Arc<CommitProbe>,
     /// Metrics.
@@ -83,6 +86,7 @@ impl Engine {
             queries: QueryRegistry::default(),
             message_waiters: MessageWaiters::default(),
             completion_pages: CompletionPages::default(),
+            deliveries: Deliveries::new(deps.registry.clone(), deps.tasks.clone()),
             probe: CommitProbe::start(deps.shards.clone()),
             deps,
         })

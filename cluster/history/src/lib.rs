@@ -12,6 +12,7 @@ mod api;
 mod attempts;
 mod change;
 mod completion_pages;
+mod deliveries;
 mod engine;
 mod error;
 mod events;

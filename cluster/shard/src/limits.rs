@@ -174,6 +174,7 @@ impl NamespaceLimits {
             reset_points_limit: s.get_for_namespace(&RESET_POINTS, name),
             continue_as_new_min_interval: s.get_for_namespace(&MIN_INTERVAL, name),
             eager_activities: s.get_for_namespace(&EAGER, name),
+            waits_for_standby: namespace.confirming_standby().is_some(),
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),
             workflow_rules: workflow_rules::of(namespace),
             deployments: namespace.deployments.clone(),

@@ -150,7 +150,7 @@ impl Shard {
 
     /// Returns a handle whose reads and transactions do not wait for the standby of a synchronous
     /// namespace. Replication needs it, because the standby waits for replication. Nothing that it
-    /// returns may reach a client or a worker.
+    /// returns may reach a client or a worker, unless the caller knows that it is confirmed.
     #[must_use]
     pub fn unconfirmed(&self) -> Self {
         self.clone().revealing(Reveals::Unconfirmed)

@@ -92,6 +92,8 @@ mutants! {
     OldVersionConfirmed = "old-version-confirmed",
     /// The unconfirmed events of a deposed cluster extend the history of the new active cluster.
     UnconfirmedEventsKept = "unconfirmed-events-kept",
+    /// A task stays started although its response was withheld for a missing confirmation.
+    UndeliveredStartKept = "undelivered-start-kept",
     /// A standby takes over although the register does not say that it is in sync.
     TakeoverOutOfSync = "takeover-out-of-sync",
     /// The active cluster continues alone without changing the register.

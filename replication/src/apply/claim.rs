@@ -52,10 +52,12 @@ pub(super) async fn claim_activity(
     let Some(run) = fenced_run(txn, run_id, incoming.version).await? else {
         return Ok(());
     };
-    if run.knows_activity(incoming) {
+    let scheduled_event_id = incoming.scheduled_event_id;
+    // Only the old cluster knows that it never delivered an attempt, so that state is accepted.
+    let local = run.activities.get(&scheduled_event_id);
+    if run.knows_activity(incoming) || local.is_some_and(|local| incoming.withdraws(local)) {
         return Ok(());
     }
-    let scheduled_event_id = incoming.scheduled_event_id;
     stage(txn, run_id, ClaimActivity { scheduled_event_id }.into()).await
 }
 

@@ -4,6 +4,7 @@
 mod apply;
 mod attempt;
 mod branch_switch;
+mod delivery;
 mod describe;
 mod operate;
 mod options;
@@ -31,6 +32,7 @@ pub(crate) use self::{
     state::Earlier,
 };
 pub use self::{
+    delivery::{ResendActivity, WithdrawActivityStart},
     operate::{PauseActivity, ResetActivity, Selection, UnpauseActivity},
     options::{OptionsChange, UpdateActivityOptions},
     request::{

@@ -28,6 +28,7 @@ pub use self::{
     request::{
         FailWorkflowTask, FlushBufferedEvents, MoveToNormalQueue, ResetSticky,
         ScheduleFirstWorkflowTask, StartWorkflowTask, TakeOverWorkflowTask,
+        WithdrawWorkflowTaskStart,
     },
     state::{Problems, Sticky, WorkflowTask},
 };

@@ -19,6 +19,7 @@ use crate::{
     cache::WriteBehind,
     checksum::RunChecksum,
     commit::{Ticket, Unit, Write},
+    confirmation::Reveals,
     error::{ShardError, TxnError},
     record,
     shard::{Executable, Shard, TimerAction},
@@ -44,8 +45,12 @@ impl Txn {
                 // What has to go out at once cannot wait for a later write. (Other clusters can.)
                 && s.tasks.iter().all(|t| t.kind.category() != Category::Transfer)
         };
-        // The standby of a synchronous namespace must know of a task before a worker does.
-        if staged.iter().all(in_memory) && self.namespace.confirming_standby().is_none() {
+        // A standby can confirm only what is stored.
+        let awaits_standby = || {
+            self.namespace.confirming_standby().is_some()
+                && self.locked.shard.confirmation_gate().reveals == Reveals::Confirmed
+        };
+        if staged.iter().all(in_memory) && !awaits_standby() {
             // It will be written without asking again, so it is asked now.
             let host = self.locked.shard.0.host.clone();
             let frozen = host.frozen.read();

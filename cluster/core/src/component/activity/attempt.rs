@@ -322,6 +322,11 @@ pub(crate) fn start_eager(
 ) -> Result<(), Refusal> {
     eager.retain(|id| decision.ms.activities.contains_key(id) && !pause_by_rule(decision, *id));
     for id in eager {
+        // The standby would have this start before the worker, so the caller starts it after the wait.
+        if decision.ctx.limits.waits_for_standby && !decision.ms.activities[&*id].counts_attempts()
+        {
+            continue;
+        }
         let request_id = decision.uuid();
         begin_attempt(decision, *id, request_id, identity.to_owned())?;
     }

@@ -108,10 +108,7 @@ impl Decide for StartActivity {
         }
         // Where attempts are counted none may run twice, so no worker may run one before "started" is safe. Of an
         // activity that is tried again for ever, one that a crash repeats is one attempt more.
-        let is_counted = activity
-            .retry_policy
-            .as_ref()
-            .is_none_or(|p| p.maximum_attempts > 0);
+        let is_counted = activity.counts_attempts();
         if pause_by_rule(decision, self.scheduled_event_id) {
             decision.reply = Reply::default();
             return Ok(());

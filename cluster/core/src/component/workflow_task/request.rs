@@ -1,6 +1,6 @@
 //! Requests about the workflow task. Completion has a file of its own.
 
-use proto_ids::EventId;
+use proto_ids::{EventId, Timestamp};
 use proto_messages::temporal::api::{
     common::v1::Priority, enums::v1::WorkflowTaskFailedCause, failure::v1::Failure,
 };
@@ -210,6 +210,27 @@ pub struct TakeOverWorkflowTask;
 impl Decide for TakeOverWorkflowTask {
     fn decide(self, _: &mut Decision<'_>) -> Result<(), Refusal> {
         Ok(())
+    }
+}
+
+/// Reschedules a started workflow task that no worker has received. The next attempt is a first one,
+/// because no worker is at fault.
+#[derive(Clone, Copy, Debug)]
+pub struct WithdrawWorkflowTaskStart {
+    /// Identifies the start. Event ids do not, because tasks outside history reuse them.
+    pub started_time: Timestamp,
+}
+
+impl Decide for WithdrawWorkflowTaskStart {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        let task = decision.ms.execution_info.workflow_task.as_ref();
+        if task.is_none_or(|task| task.started_time != self.started_time) {
+            return Err(Refusal::WorkflowTaskNotFound);
+        }
+        fail(
+            decision,
+            Failed::by_server(WorkflowTaskFailedCause::FailoverCloseCommand),
+        )
     }
 }
 

@@ -30,6 +30,7 @@ use super::{eviction, page};
 use crate::{
     api,
     completion_pages::Paged,
+    deliveries::Delivery,
     engine::Engine,
     poll::{self, Extent, TaskView},
     settings::{CROSS_NAMESPACE, SIGNAL_WITH_START_FROM_WORKFLOW},
@@ -40,6 +41,9 @@ use crate::{
 struct Done {
     next_task: Option<TaskView>,
     activities: Vec<PollActivityTaskQueueResponse>,
+    /// The eager activities that start only after the standby has confirmed the completion.
+    unstarted_activities: Vec<EventId>,
+    deliveries: Vec<Delivery>,
     failed: Option<(WorkflowTaskFailedCause, String)>,
     heartbeat_over: bool,
     /// The worker's answers to messages that no event records.
@@ -66,6 +70,7 @@ pub async fn completed(
     }
     let namespace = engine.namespace(&key.namespace_id).await?;
     let shard = engine.shard_of(&key).await?;
+    let identity = public.identity.clone();
     let answers = std::mem::take(&mut public.query_results);
     let queries_pending = answers.is_empty() && engine.queries.has_buffered(&key);
     let mut core_request = CompleteWorkflowTask {
@@ -109,7 +114,7 @@ pub async fn completed(
             Err(Refusal::Closed(_)) => return Err(Refusal::WorkflowTaskNotFound),
             decided => decided?,
         };
-        let mut done = Done::of(ms, &transition, name);
+        let mut done = Done::of(engine, &shard, ms, &transition, name);
         // Under the run's lock: a caller that sees that the run has no such update any more finds the answer. It promises
         // nothing that a failed commit could break.
         let told = std::mem::take(&mut done.answers);
@@ -139,7 +144,7 @@ pub async fn completed(
     if done.heartbeat_over {
         return Err(status::not_found("workflow task heartbeat timeout"));
     }
-    respond(&shard, done).await
+    respond(engine, &shard, &key, &identity, done).await
 }
 
 /// The other namespaces that commands name and may name. Two that can fail over apart would lose sight of each other.
@@ -204,8 +209,11 @@ fn has_system_endpoint(engine: &Engine, namespace: &Namespace) -> bool {
 }
 
 async fn respond(
+    engine: &Engine,
     shard: &Shard,
-    done: Done,
+    key: &RunKey,
+    identity: &str,
+    mut done: Done,
 ) -> Result<RespondWorkflowTaskCompletedResponse, Status> {
     let mut answer = RespondWorkflowTaskCompletedResponse {
         activity_tasks: done.activities,
@@ -215,14 +223,30 @@ async fn respond(
     if let Some(view) = done.next_task {
         answer.workflow_task = Some(view.answer(shard, Vec::new()).await?);
     }
+    for id in done.unstarted_activities {
+        let start = api::activity::start_confirmed_eager(engine, shard, key, id, identity);
+        if let Some((task, delivery)) = Box::pin(start).await {
+            answer.activity_tasks.push(task);
+            done.deliveries.push(delivery);
+        }
+    }
+    done.deliveries.into_iter().for_each(Delivery::complete);
     Ok(answer)
 }
 
 impl Done {
-    fn of(ms: &MutableState, transition: &Transition, namespace: &str) -> Self {
+    fn of(
+        engine: &Engine,
+        shard: &Shard,
+        ms: &MutableState,
+        transition: &Transition,
+        namespace: &str,
+    ) -> Self {
         let mut done = Self {
             next_task: None,
             activities: Vec::new(),
+            unstarted_activities: Vec::new(),
+            deliveries: Vec::new(),
             failed: None,
             answers: Vec::new(),
             reset_history_event_id: 0,
@@ -241,15 +265,24 @@ impl Done {
             let eager = eager_activities
                 .iter()
                 .filter_map(|id| ms.activities.get(id));
-            done.activities = eager
-                .map(|a| poll::activity_task(ms, a, namespace))
-                .collect();
+            for activity in eager {
+                if activity.is_started() {
+                    done.activities
+                        .push(poll::activity_task(ms, activity, namespace));
+                    done.deliveries
+                        .push(engine.deliveries.of_activity(shard, &ms.key, activity));
+                } else {
+                    done.unstarted_activities.push(activity.scheduled_event_id);
+                }
+            }
             let task = ms
                 .execution_info
                 .workflow_task
                 .as_ref()
                 .filter(|_| *new_task_started);
             done.next_task = task.map(|t| {
+                done.deliveries
+                    .push(engine.deliveries.of_workflow_task(shard, ms));
                 // The worker has just had the rest.
                 let extent = Extent::SinceLastCompleted;
                 let view = TaskView::started(ms, t, extent, ms.transient_events());

@@ -23,6 +23,7 @@ use cluster_rpc::status;
 use super::eviction;
 use crate::{
     api,
+    deliveries::Delivery,
     engine::Engine,
     poll::{Extent, TaskView},
 };
@@ -50,6 +51,7 @@ pub async fn started(
         directive: request.directive,
         sticky: queue.kind() == TaskQueueKind::Sticky,
     };
+    let mut delivery = Delivery::default();
     let updated = engine.update(&shard, &key, |ms, ctx| {
         let epoch = engine.cache_epoch(ms);
         let extent = extent(ms, &queue, epoch);
@@ -57,6 +59,7 @@ pub async fn started(
         if !ms.has_started_workflow_task() {
             return Ok((transition, None));
         }
+        delivery = engine.deliveries.of_workflow_task(&shard, ms);
         let queries = buffered_queries(engine, ms, &transition);
         api::promote(&mut transition, durable);
         let (view, fresh) = view(ms, &transition, extent)?;
@@ -68,11 +71,12 @@ pub async fn started(
     let started = updated.await?.value;
     let (view, fresh, extent, epoch) =
         started.ok_or_else(|| status::not_found("the task has left the sticky queue"))?;
-    let task = view.answer(&shard, fresh).await?;
-    match request.needs_eviction && extent == Extent::Full && engine.evicts(epoch) {
-        true => Box::pin(eviction::hold(engine, &key, epoch, poll, task)).await,
-        false => Ok(task),
+    let mut task = view.answer(&shard, fresh).await?;
+    if request.needs_eviction && extent == Extent::Full && engine.evicts(epoch) {
+        task = Box::pin(eviction::hold(engine, &key, epoch, poll, task)).await?;
     }
+    delivery.complete();
+    Ok(task)
 }
 
 /// The queries that ride on this task. A start that only repeats an earlier one takes none: a query that

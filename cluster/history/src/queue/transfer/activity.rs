@@ -25,12 +25,16 @@ pub async fn dispatch(
     task: &QueuedTask,
     scheduled: EventId,
 ) -> Outcome {
+    let mut is_eager = false;
     let look = |ms: &MutableState| {
+        let activity = ms.activities.get(&scheduled);
+        is_eager = activity.is_some_and(|activity| activity.eager && activity.is_attempt(1, 0));
         (ms.is_pending(&task.task.kind) && !ms.execution_info.zombie)
             .then(|| request(ms, scheduled))
             .flatten()
     };
-    let request = match shard.read(&task.run, look).await {
+    // The start waits for the standby. If this read did too, the waits would follow each other.
+    let request = match shard.unconfirmed().read(&task.run, look).await {
         Ok(Some(request)) => AddTaskRequest {
             range_id: shard.range().get(),
             ..request
@@ -38,6 +42,10 @@ pub async fn dispatch(
         Ok(None) => return Outcome::Done,
         Err(error) => return after_read(error),
     };
+    // The worker that scheduled it gets it at the confirmation, so no poller may have a head start.
+    if is_eager && let Err(error) = Box::pin(shard.read(&task.run, |_| ())).await {
+        return after_read(error);
+    }
     match deps.matching.add_activity_task(request).await {
         Ok(_) => Outcome::Done,
         Err(status) if status.code() == Code::NotFound => Outcome::Done,

@@ -41,7 +41,8 @@ pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> 
             .is_some_and(|(started, namespace)| started.version < namespace.failover_version);
         (wanted(ms, &task.task.kind, namespace), is_inherited)
     };
-    let wanted = match shard.read(&task.run, look).await {
+    // The start waits for the standby. If this read did too, the waits would follow each other.
+    let wanted = match shard.unconfirmed().read(&task.run, look).await {
         Ok((Some(wanted), _)) => wanted,
         Ok((None, true)) => {
             return Box::pin(apply_to_run(shard, &task.run, TakeOverWorkflowTask.into())).await;

@@ -1,0 +1,168 @@
+//! RecordActivityTaskStarted: matching has found a poller for an activity.
+
+use proto_ids::{EventId, RunKey};
+use proto_messages::{
+    meridian::history::v1::RecordActivityTaskStartedRequest,
+    temporal::api::{
+        history::v1::history_event::Attributes, workflowservice::v1::PollActivityTaskQueueResponse,
+    },
+};
+use tonic::Status;
+
+use cluster_core::{
+    MutableState, Refusal, TaskKind,
+    component::{
+        activity::{ResendActivity, StartActivity},
+        versioning::Dispatched,
+    },
+};
+use cluster_deployments::version;
+use cluster_rpc::status;
+use cluster_shard::Shard;
+
+use crate::{api, deliveries::Delivery, engine::Engine, error, events, poll};
+
+/// Starts the attempt, and returns the response to the poll.
+pub async fn started(
+    engine: &Engine,
+    request: RecordActivityTaskStartedRequest,
+) -> Result<PollActivityTaskQueueResponse, Status> {
+    let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
+    let namespace = engine.namespace(&key.namespace_id).await?;
+    let mut shard = engine.shard_since(&key, request.range_id).await?;
+    let scheduled = EventId::new(request.scheduled_event_id);
+    let durable = request.durable;
+    let poll = request.poll_request.unwrap_or_default();
+    let polled = poll.task_queue;
+    let start = StartActivity {
+        scheduled_event_id: scheduled,
+        attempt: request.attempt,
+        stamp: request.stamp,
+        request_id: request.request_id,
+        identity: poll.identity,
+    };
+    if namespace.confirming_standby().is_some() {
+        shard = Box::pin(confirm_before_start(engine, shard, &key, &start)).await?;
+    }
+    let core_request = Dispatched {
+        start,
+        worker: version::of_worker(poll.deployment_options.as_ref()),
+        directive: request.directive,
+        sticky: false,
+    };
+    let mut delivery = Delivery::default();
+    let updated = engine.update(&shard, &key, |ms, ctx| {
+        let before = ms.activities.get(&scheduled);
+        // A task that waited in matching may be of a branch that has since lost.
+        if before
+            .zip(polled)
+            .is_some_and(|(activity, queue)| queue.name != activity.task_queue)
+        {
+            return Err(Refusal::ActivityNotFound);
+        }
+        let was_started = before.is_some_and(|activity| activity.is_started());
+        if was_started
+            && engine
+                .deliveries
+                .is_unsettled(&core_request.start.request_id)
+        {
+            return Err(Refusal::NotReady("the start may be withdrawn".into()));
+        }
+        let mut transition = ms.handle(core_request, ctx)?;
+        api::promote(&mut transition, durable);
+        let activity = ms.activities.get(&scheduled);
+        let Some(activity) = activity.filter(|activity| activity.is_started()) else {
+            return Ok((transition, None));
+        };
+        if !was_started {
+            delivery = engine.deliveries.of_activity(&shard, &ms.key, activity);
+        }
+        let stored = activity.payloads_in_history.then(|| {
+            let branch = ms.versions.current().branch.clone();
+            (ms.key.clone(), branch, activity.scheduled_batch_id)
+        });
+        let task = poll::activity_task(ms, activity, namespace.name.as_str());
+        Ok((transition, Some((task, stored))))
+    });
+    let (mut task, stored) = updated.await?.value.ok_or_else(|| {
+        status::not_found("the activity is paused, or waits for a version transition")
+    })?;
+    if let Some((key, branch, batch)) = stored {
+        let event = Box::pin(events::one(&shard, &key, &branch, batch, scheduled)).await?;
+        let Some(Attributes::ActivityTaskScheduledEventAttributes(a)) = event.attributes else {
+            return Err(Status::data_loss(format!(
+                "event {scheduled} of run {key} does not schedule an activity"
+            )));
+        };
+        (task.input, task.header) = (a.input, a.header);
+    }
+    delivery.complete();
+    Ok(task)
+}
+
+/// Starts an eager activity with unlimited attempts, whose scheduling the standby has just confirmed.
+/// After an error, the activity goes through its task queue.
+pub async fn start_confirmed_eager(
+    engine: &Engine,
+    shard: &Shard,
+    key: &RunKey,
+    scheduled_event_id: EventId,
+    identity: &str,
+) -> Option<(PollActivityTaskQueueResponse, Delivery)> {
+    let shard = shard.unconfirmed();
+    let updated = engine.update(&shard, key, |ms, ctx| {
+        let start = StartActivity {
+            scheduled_event_id,
+            attempt: 1,
+            stamp: 0,
+            request_id: ctx.seed.uuid(0),
+            identity: identity.to_owned(),
+        };
+        let transition = ms.handle(start, ctx)?;
+        let activity = ms.activities.get(&scheduled_event_id);
+        let started = activity
+            .filter(|activity| activity.is_started())
+            .map(|activity| {
+                let task = poll::activity_task(ms, activity, &ctx.limits.namespace);
+                (task, engine.deliveries.of_activity(&shard, key, activity))
+            });
+        Ok((transition, started))
+    });
+    updated.await.ok()?.value
+}
+
+/// Returns the handle with which an attempt of a synchronous namespace is started.
+///
+/// A standby that takes over cannot know whether a start that it has stored reached a worker. If
+/// attempts are counted, none may run twice, so the start waits for the standby like any write.
+/// Otherwise the wait comes first and the start is written behind, so that a takeover repeats the
+/// attempt instead of waiting for its timeout.
+async fn confirm_before_start(
+    engine: &Engine,
+    shard: Shard,
+    key: &RunKey,
+    start: &StartActivity,
+) -> Result<Shard, Status> {
+    let scheduled_event_id = start.scheduled_event_id;
+    let task = TaskKind::Activity {
+        scheduled_event_id,
+        attempt: start.attempt,
+        stamp: start.stamp,
+    };
+    let may_repeat = |ms: &MutableState| {
+        let activity = ms.activities.get(&scheduled_event_id);
+        ms.is_pending(&task) && activity.is_some_and(|activity| !activity.counts_attempts())
+    };
+    let unconfirmed = shard.unconfirmed();
+    let may_repeat = unconfirmed.read(key, may_repeat).await;
+    if !may_repeat.map_err(|e| error::status(e.into(), key))? {
+        return Ok(shard);
+    }
+    // An earlier confirmation is not enough: the standby may since have taken over and completed
+    // the activity. A change after this one raises the attempt or the stamp, and the start fails.
+    let resend = ResendActivity { scheduled_event_id };
+    engine
+        .update(&shard, key, |ms, ctx| Ok((ms.handle(resend, ctx)?, ())))
+        .await?;
+    Ok(unconfirmed)
+}
