@@ -107,6 +107,8 @@ impl ConfirmationGate<'_> {
                 && waiter.since.is_some_and(|at| OVERDUE_AFTER <= at.elapsed())
         });
         ids.extend(overdue.map(|waiter| waiter.awaited.namespace_id.clone()));
+        // The probe calls this while the stall lasts, even if a load balancer keeps workers away.
+        ids.iter().for_each(|id| self.host.note_stall(id));
         ids
     }
 
@@ -168,6 +170,9 @@ impl ConfirmationGate<'_> {
             .await?;
         drop(load);
         (self.host.meters.confirmation_seconds).observe(began.elapsed().as_secs_f64());
+        if OVERDUE_AFTER <= began.elapsed() {
+            self.host.note_stall(&namespace.id);
+        }
         if !is_released {
             self.queues.state.lock().confirmations.stall(awaited);
             return Err(self.overdue(namespace));
@@ -226,6 +231,7 @@ impl ConfirmationGate<'_> {
     /// Counts a call that fails for a missing confirmation, and returns its error.
     pub(crate) fn overdue(&self, namespace: &Namespace) -> ShardError {
         self.host.meters.unconfirmed_calls.inc();
+        self.host.note_stall(&namespace.id);
         let standby = namespace.synchronous().and_then(|sync| sync.standby);
         let (name, standby) = (&namespace.name, standby.map_or("", ClusterName::as_str));
         ShardError::Unconfirmed(format!(

@@ -64,6 +64,8 @@ pub(crate) struct Host {
     pub(crate) gate: Gate,
     /// The visibility writers whose rows are being written or retried.
     pub(crate) unwritten_rows: Mutex<BTreeMap<usize, UnwrittenRows>>,
+    /// When a confirmation of each namespace was last seen to be overdue.
+    pub(crate) last_stalls: Mutex<BTreeMap<NamespaceId, Timestamp>>,
     /// Notified when a shard is lost.
     pub(crate) lost: tokio::sync::Notify,
     pub(crate) cache_bytes: AtomicUsize,
@@ -91,6 +93,7 @@ impl Host {
             frozen: Frozen::default(),
             gate: Gate::default(),
             unwritten_rows: Default::default(),
+            last_stalls: Mutex::default(),
             lost: tokio::sync::Notify::new(),
             cache_bytes: AtomicUsize::new(0),
             event_cache_bytes: AtomicUsize::new(0),
@@ -103,6 +106,10 @@ impl Host {
 
     pub(crate) fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.deps.env.clock.now_nanos())
+    }
+
+    pub(crate) fn note_stall(&self, id: &NamespaceId) {
+        self.last_stalls.lock().insert(id.clone(), self.now());
     }
 
     /// Suspects a rollback if a shard's stored range is below one that was certain in `epoch`.

@@ -46,6 +46,7 @@ mod metrics;
 mod notify;
 mod opaque;
 mod options;
+mod outage;
 mod probe;
 mod queue;
 mod queues;

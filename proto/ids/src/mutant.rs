@@ -94,6 +94,8 @@ mutants! {
     UnconfirmedEventsKept = "unconfirmed-events-kept",
     /// A task stays started although its response was withheld for a missing confirmation.
     UndeliveredStartKept = "undelivered-start-kept",
+    /// Heartbeat timeouts count the time in which a synchronous namespace accepted no heartbeat.
+    OutageTimesOutHeartbeats = "outage-times-out-heartbeats",
     /// A standby takes over although the register does not say that it is in sync.
     TakeoverOutOfSync = "takeover-out-of-sync",
     /// The active cluster continues alone without changing the register.

@@ -41,6 +41,7 @@ pub use self::{
     rule::{Condition, Rule},
     state::{Activities, ActivityInfo, Armed, Pause},
     sync::ClaimActivity,
+    timeout::FireTimeoutsAfterOutage,
 };
 use super::Component;
 use crate::{Delta, MutableState, command::command, item::ItemId, task::TaskType};

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use proto_async_impl::async_impl;
 use proto_ids::RunKey;
 
-use cluster_core::{Durability, TaskKind, Transition, request::Fire};
+use cluster_core::{
+    Durability, TaskKind, Transition, component::activity::FireTimeoutsAfterOutage, request::Fire,
+};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
 use super::{
     ExecutorDeps, callback, nexus, orphan,
-    outcome::{after_update, apply_to_run},
+    outcome::{after_read, after_update, apply_to_run},
     standby::verify,
     transfer::delete,
 };
@@ -31,6 +33,17 @@ pub struct Timer {
 impl Timer {
     /// One task ends all attempts of its run whose time is over.
     async fn time_out(&self, shard: &Shard, run: &RunKey, fire: Fire) -> Outcome {
+        // A worker sends no heartbeat while its last one waits for the standby. If that wait is long,
+        // it ends in an outage, which extends the timeout.
+        if self
+            .deps
+            .registry
+            .synchronous_by_id(&run.namespace_id)
+            .is_some()
+            && let Err(error) = Box::pin(shard.read(run, |_| ())).await
+        {
+            return after_read(error);
+        }
         let updated = change::update(shard, run, |ms, ctx| {
             // Most timers outlive their activity. The other activities have timers of their own.
             if let TaskKind::ActivityTimeout {
@@ -51,7 +64,14 @@ impl Timer {
                     .is_some_and(|(at, _)| *at <= ms.own_time(ctx.now))
             });
             let due: Vec<_> = due.map(Attempt::of).collect();
-            attempts::handle(ms, ctx, fire.into(), due)
+            let request = match shard.last_outage_end(&run.namespace_id) {
+                // `Fire` refuses a task that is early, so that it is retried.
+                Some(outage_end) if fire.due <= ctx.now => {
+                    FireTimeoutsAfterOutage { outage_end }.into()
+                }
+                _ => fire.into(),
+            };
+            attempts::handle(ms, ctx, request, due)
         });
         match updated.await {
             Ok(updated) => {

@@ -78,9 +78,8 @@ impl Member {
 
     /// Returns how long the last forced failover still prevents an automatic one.
     pub fn cooldown(&self, now: Timestamp) -> Option<Duration> {
-        let mut history = self.namespace.failover_history.iter();
-        let (at, _) = history.find(|(_, version)| *version == self.namespace.rewind_version)?;
-        let left = self.policy.interval.saturating_sub(now.since(*at));
+        let at = self.namespace.last_forced_failover()?;
+        let left = self.policy.interval.saturating_sub(now.since(at));
         (!left.is_zero()).then_some(left)
     }
 }

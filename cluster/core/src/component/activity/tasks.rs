@@ -136,7 +136,7 @@ impl ActivityInfo {
         Some((at, self.timeout_task(timeout)))
     }
 
-    fn timeout_task(&self, timeout: Timeout) -> TaskKind {
+    pub(super) fn timeout_task(&self, timeout: Timeout) -> TaskKind {
         TaskKind::ActivityTimeout {
             scheduled_event_id: self.scheduled_event_id,
             attempt: self.attempt,
@@ -174,6 +174,11 @@ impl ActivityInfo {
         // What is armed is taken to be under way for good, so all of it has to be made again.
         let mut armed = self.armed;
         for (i, (at, timeout)) in self.deadlines().into_iter().enumerate() {
+            // An outage can have moved the task beyond the deadline.
+            let at = match timeout {
+                Timeout::Heartbeat if armed.heartbeat => at.max(armed.heartbeat_at),
+                _ => at,
+            };
             if i == 0 || *armed.flag(timeout) {
                 pending.add(self.version, Some(at), self.timeout_task(timeout));
             }

@@ -7,18 +7,67 @@ use proto_messages::temporal::api::{
     history::v1::ActivityTaskTimedOutEventAttributes,
 };
 
-use super::{attempt, record::item_key};
+use super::{ActivityInfo, attempt, record::item_key};
 use crate::{
     Refusal,
     decision::Decision,
     event::Attributes,
+    request::Decide,
     retry::timeout_name,
     task::{TaskKind, Timeout},
 };
 
+/// Fires the due timeouts of a run whose namespace has had an outage. No worker could record a
+/// heartbeat during it, so heartbeat timeouts count from its end.
+#[derive(Clone, Copy, Debug)]
+pub struct FireTimeoutsAfterOutage {
+    /// When workers could reach the namespace again, by the wall clock.
+    pub outage_end: Timestamp,
+}
+
+impl Decide for FireTimeoutsAfterOutage {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        let outage_end = decision.ms.own_time(self.outage_end);
+        fire_timeouts(decision, Some(outage_end))
+    }
+}
+
+impl ActivityInfo {
+    /// Returns the timeout that expires first.
+    fn first_deadline(&self, outage_end: Option<Timestamp>) -> Option<(Timestamp, Timeout)> {
+        let extend = |(at, timeout): (Timestamp, Timeout)| match (timeout, outage_end) {
+            (Timeout::Heartbeat, Some(end)) => (at.max(end.plus(self.heartbeat_timeout)), timeout),
+            _ => (at, timeout),
+        };
+        self.deadlines()
+            .into_iter()
+            .map(extend)
+            .min_by_key(|(at, _)| *at)
+    }
+
+    /// Arms the next timeout after the heartbeat task has fired without ending the attempt.
+    fn rearm(
+        &mut self,
+        now: Timestamp,
+        outage_end: Option<Timestamp>,
+    ) -> Option<(Timestamp, TaskKind)> {
+        self.armed.clear_fired(now);
+        let (at, _) = self.first_deadline(outage_end)?;
+        let (unextended, _) = self.first_deadline(None)?;
+        if at == unextended {
+            return self.arm();
+        }
+        // Any timeout task fires all due timeouts, so this one also stands for an earlier deadline
+        // of another kind.
+        self.armed.heartbeat = true;
+        self.armed.heartbeat_at = at;
+        Some((at, self.timeout_task(Timeout::Heartbeat)))
+    }
+}
+
 pub(super) fn fire(decision: &mut Decision<'_>, task: &TaskKind) -> Result<(), Refusal> {
     match *task {
-        TaskKind::ActivityTimeout { .. } => fire_timeouts(decision),
+        TaskKind::ActivityTimeout { .. } => fire_timeouts(decision, None),
         TaskKind::ActivityRetry {
             scheduled_event_id,
             attempt,
@@ -40,16 +89,28 @@ pub(super) fn fire(decision: &mut Decision<'_>, task: &TaskKind) -> Result<(), R
 }
 
 /// Some timeouts may be due.
-fn fire_timeouts(decision: &mut Decision<'_>) -> Result<(), Refusal> {
+fn fire_timeouts(
+    decision: &mut Decision<'_>,
+    outage_end: Option<Timestamp>,
+) -> Result<(), Refusal> {
     let now = decision.now();
     let mut due: Vec<(Timestamp, EventId, Timeout)> = Vec::new();
     let mut rearm: Vec<EventId> = Vec::new();
     for activity in decision.ms.activities.values() {
-        match activity.deadlines().first() {
-            Some((at, timeout)) if *at <= now => {
-                due.push((*at, activity.scheduled_event_id, *timeout));
+        let armed = activity.armed;
+        // A regenerated task fires although it is not marked as armed.
+        let has_heartbeat_fired = if armed.heartbeat {
+            armed.heartbeat_at <= now
+        } else {
+            activity
+                .deadline(Timeout::Heartbeat)
+                .is_some_and(|at| at <= now)
+        };
+        match activity.first_deadline(outage_end) {
+            Some((at, timeout)) if at <= now => {
+                due.push((at, activity.scheduled_event_id, timeout));
             }
-            Some(_) if activity.armed.heartbeat && activity.armed.heartbeat_at <= now => {
+            Some(_) if has_heartbeat_fired => {
                 rearm.push(activity.scheduled_event_id);
             }
             _ => {}
@@ -59,8 +120,7 @@ fn fire_timeouts(decision: &mut Decision<'_>) -> Result<(), Refusal> {
         let Some(activity) = decision.ms.activities.0.get_mut(&id) else {
             continue;
         };
-        activity.armed.clear_fired(now);
-        if let Some((at, kind)) = activity.arm() {
+        if let Some((at, kind)) = activity.rearm(now, outage_end) {
             decision.add_task(Some(at), kind);
         }
         decision.touch(item_key(&id));
