@@ -52,10 +52,10 @@ pub enum Refusal {
     /// Others changed namespaces all the time while this was tried; try again.
     #[error("too many concurrent namespace changes; retry the request")]
     Contended,
-    /// The change is stored, but the other cluster of a synchronous namespace has not received it.
+    /// The other cluster of a synchronous namespace has not confirmed the stored state.
     #[error(
         "cluster {cluster} has not confirmed the change of the synchronous namespace {namespace}. \
-         The change is stored in this cluster; retry the request"
+         The change may be stored in this cluster; retry the request"
     )]
     Unconfirmed {
         /// The namespace's name.

@@ -291,9 +291,8 @@ impl Manager {
             Changed::Ignored => String::new(),
         };
         self.end(begun, &written, after).await;
-        let changed = written?;
-        self.await_confirmation(request, &changed).await?;
-        Ok(changed)
+        self.await_confirmation(request, &written).await?;
+        written
     }
 
     async fn try_to_write(

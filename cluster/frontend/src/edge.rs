@@ -23,6 +23,7 @@ use tracing::Instrument;
 use crate::{frontend::Host, limits, quota::class_of, refusal, token, versions};
 
 mod call;
+mod fence;
 mod legacy_calls;
 mod legacy_tokens;
 mod path;

@@ -28,7 +28,6 @@ mod refusal;
 mod registrations;
 mod remotes;
 mod services;
-mod takeover_check;
 mod token;
 mod validate;
 mod versions;

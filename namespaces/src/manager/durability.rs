@@ -8,7 +8,10 @@ use proto_ids::{ClusterName, FailoverVersion, FormatLevel, NamespaceId};
 use tokio::time::{sleep, timeout};
 
 use super::{Changed, Manager, Request};
-use crate::{Namespace, error::Refusal, message::Outbox};
+use crate::{
+    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Namespace, error::Refusal, message::Outbox,
+    rules::EndpointChange,
+};
 
 /// A peer pulls every 300 ms, and acknowledges with its next pull.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,35 +47,17 @@ impl Manager {
         )
     }
 
-    /// Also waits if nothing was written, because the request may repeat an unconfirmed one.
-    pub(super) async fn await_confirmation(
-        &self,
-        request: &Request<'_>,
-        changed: &Changed,
-    ) -> Result<(), Refusal> {
-        let (Some(confirming), Changed::Written(namespace) | Changed::Unchanged(namespace)) =
-            (&self.2, changed)
-        else {
+    /// Waits until the other cluster of a synchronous namespace has merged every change that is stored
+    /// here, and checks that it has the same failover version. A change does that by itself. Call it
+    /// before a response that rests on the stored namespace without changing it.
+    pub async fn confirm(&self, namespace: &Namespace) -> Result<(), Refusal> {
+        let (Some(confirming), Some(standby)) = (&self.2, namespace.confirming_standby()) else {
             return Ok(());
         };
-        let Some(standby) = namespace.confirming_standby() else {
-            return Ok(());
-        };
-        let is_exempt = match request {
-            Request::Update(_, wanted) => {
-                let replication = &wanted.replication;
-                // A change of policy takes effect through the witness, also without the other cluster.
-                let is_policy = wanted.data.keys().eq([crate::AUTOMATIC_FAILOVER_KEY]);
-                !replication.active_cluster.is_empty()
-                    || replication.handover.is_some()
-                    || is_policy
-            }
-            Request::Merge(..) | Request::MergeTaskQueue(..) => true,
-            _ => false,
-        };
-        let other = match *standby == self.0.clusters.current_name() {
-            true => &namespace.active_cluster,
-            false => standby,
+        let other = if *standby == self.0.clusters.current_name() {
+            &namespace.active_cluster
+        } else {
+            standby
         };
         // A cluster that has taken over still acknowledges, although its own changes win the merge.
         let merged_under = timeout(CONFIRMATION_TIMEOUT, async {
@@ -82,12 +67,38 @@ impl Manager {
                 .failover_version(other, &namespace.id)
                 .await
         });
-        match is_exempt || Box::pin(merged_under).await == Ok(Some(namespace.failover_version)) {
-            true => Ok(()),
-            false => Err(Refusal::Unconfirmed {
-                namespace: namespace.name.to_string(),
-                cluster: other.to_string(),
-            }),
+        if Box::pin(merged_under).await == Ok(Some(namespace.failover_version)) {
+            return Ok(());
+        }
+        Err(Refusal::Unconfirmed {
+            namespace: namespace.name.to_string(),
+            cluster: other.to_string(),
+        })
+    }
+
+    /// Also waits if nothing was written or the request was rejected. It may repeat an unconfirmed
+    /// request, and have found that request's change.
+    pub(super) async fn await_confirmation(
+        &self,
+        request: &Request<'_>,
+        result: &Result<Changed, Refusal>,
+    ) -> Result<(), Refusal> {
+        if self.2.is_none() || request.works_without_peer() {
+            return Ok(());
+        }
+        match result {
+            Ok(Changed::Written(namespace) | Changed::Unchanged(namespace)) => {
+                self.confirm(namespace).await
+            }
+            Ok(Changed::Ignored) | Err(Refusal::Contended | Refusal::Store(_)) => Ok(()),
+            Err(_) => {
+                for namespace in self.0.registry.all() {
+                    if request.rejection_rests_on(&namespace) {
+                        self.confirm(&namespace).await?;
+                    }
+                }
+                Ok(())
+            }
         }
     }
 
@@ -107,7 +118,7 @@ impl Manager {
         before: Option<&Namespace>,
         after: &Namespace,
     ) -> Result<(), Refusal> {
-        let value = |namespace: &Namespace| namespace.data.get(crate::DURABILITY_KEY).cloned();
+        let value = |namespace: &Namespace| namespace.data.get(DURABILITY_KEY).cloned();
         let standby = after.synchronous().and_then(|sync| sync.standby);
         let Some(standby) = standby.filter(|_| before.and_then(value) != value(after)) else {
             return Ok(());
@@ -129,5 +140,57 @@ impl Manager {
             )));
         }
         Ok(())
+    }
+}
+
+impl Request<'_> {
+    fn works_without_peer(&self) -> bool {
+        match self {
+            Self::Update(_, wanted) => {
+                let replication = &wanted.replication;
+                // A change of policy takes effect through the witness.
+                let is_policy = wanted.data.keys().eq([AUTOMATIC_FAILOVER_KEY]);
+                !replication.active_cluster.is_empty()
+                    || replication.handover.is_some()
+                    || is_policy
+            }
+            Self::Merge(..) | Self::MergeTaskQueue(..) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether a rejection of a client's request can follow from an outdated or unconfirmed state
+    /// of this namespace.
+    fn rejection_rests_on(&self, namespace: &Namespace) -> bool {
+        match self {
+            Self::Update(name, wanted) => {
+                // An operator who tries to continue without the standby needs the actual reason.
+                let is_about_standby = wanted.data.contains_key(DURABILITY_KEY)
+                    || !wanted.replication.clusters.is_empty();
+                **name == namespace.name && !is_about_standby
+            }
+            Self::Deprecate(name) | Self::CreateRule(name, ..) | Self::DeleteRule(name, _) => {
+                **name == namespace.name
+            }
+            Self::Delete(id, _) | Self::Deployments(id, _) => **id == namespace.id,
+            Self::TaskQueue(wanted, _) => wanted.namespace == namespace.name.as_str(),
+            Self::Endpoint(_, EndpointChange::Create(wanted)) => {
+                let endpoints = namespace.nexus_endpoints.values();
+                endpoints
+                    .filter_map(|kept| kept.spec.as_ref())
+                    .any(|spec| spec.name == wanted.name)
+            }
+            Self::Endpoint(id, _) => namespace.nexus_endpoints.contains_key(*id),
+            // A namespace whose writes wait exists in both clusters.
+            Self::Create(..) => false,
+            // No client sends these.
+            Self::Wiped(_)
+            | Self::RememberDeletion(_)
+            | Self::Filled(..)
+            | Self::SettleEndpoint
+            | Self::CallbackKey(_)
+            | Self::Merge(..)
+            | Self::MergeTaskQueue(..) => false,
+        }
     }
 }

@@ -96,6 +96,8 @@ mutants! {
     UndeliveredStartKept = "undelivered-start-kept",
     /// Heartbeat timeouts count the time in which a synchronous namespace accepted no heartbeat.
     OutageTimesOutHeartbeats = "outage-times-out-heartbeats",
+    /// A response that needs no confirmation is sent without a check of the standby's version.
+    DeposedClusterResponds = "deposed-cluster-responds",
     /// A standby takes over although the register does not say that it is in sync.
     TakeoverOutOfSync = "takeover-out-of-sync",
     /// The active cluster continues alone without changing the register.

@@ -1,7 +1,7 @@
 //! How RPCs of a kind are treated. A row names its kind; an RPC that fits none gets a kind of its own here.
 
 use crate::{
-    Access, Forwarded, LongPoll, Priority, QuotaClass, Rpc, Scope,
+    Access, Fence, Forwarded, LongPoll, Priority, QuotaClass, Rpc, Scope,
     Server::{Custom, DeadLetters, Here, Namespace, Shard, Workflow},
     Token,
 };
@@ -46,6 +46,14 @@ impl Rpc {
         }
     }
 
+    /// Exempts its successes from the fence; see [`Fence::Rejections`] for the valid reasons.
+    pub(crate) const fn unfenced_success(self) -> Self {
+        Self {
+            fence: Fence::Rejections,
+            ..self
+        }
+    }
+
     /// Has the audit log tell of it.
     pub(crate) const fn audited(self) -> Self {
         Self {
@@ -66,6 +74,7 @@ pub(crate) const READ: Rpc = Rpc {
     priority: Priority::Status,
     long_poll: LongPoll::No,
     waits_for_handover: true,
+    fence: Fence::Rejections,
     is_best_effort: false,
     token: Token::Task,
     scope: Scope::Namespace,
@@ -105,6 +114,7 @@ pub(crate) const WAIT: Rpc = Rpc {
 
 /// Asks a workflow, and waits for a worker.
 pub(crate) const QUERY: Rpc = Rpc {
+    fence: Fence::Always,
     forwarded: Forwarded::Selected,
     quota: QuotaClass::Long,
     ..READ
@@ -118,6 +128,7 @@ pub(crate) const READ_LOW: Rpc = Rpc {
 
 /// Changes something in a namespace.
 pub(crate) const WRITE: Rpc = Rpc {
+    fence: Fence::Always,
     priority: Priority::Event,
     access: Access::Write,
     ..READ
@@ -156,6 +167,7 @@ pub(crate) const START_AND_UPDATE: Rpc = Rpc {
 
 /// Waits for a task, as a worker.
 pub(crate) const POLL: Rpc = Rpc {
+    fence: Fence::Rejections,
     quota: QuotaClass::Long,
     priority: Priority::Poll,
     long_poll: LongPoll::Task,
@@ -164,6 +176,7 @@ pub(crate) const POLL: Rpc = Rpc {
 
 /// Completes a task or reports its progress.
 pub(crate) const COMPLETE: Rpc = Rpc {
+    fence: Fence::Rejections,
     priority: Priority::Progress,
     ..WRITE
 };
@@ -196,6 +209,7 @@ pub(crate) const COMPLETE_OPERATION: Rpc = Rpc {
 
 /// Tells that a worker stops: where its polls wait, and its shutdown must not fail.
 pub(crate) const BEST_EFFORT: Rpc = Rpc {
+    fence: Fence::Rejections,
     waits_for_handover: false,
     is_best_effort: true,
     ..WRITE_LOW

@@ -77,6 +77,8 @@ pub struct Rpc {
     pub long_poll: LongPoll,
     /// Whether it waits while its namespace is handed over.
     pub waits_for_handover: bool,
+    /// Which of its responses a synchronous namespace checks with the standby.
+    pub fence: Fence,
     /// Whether an error is answered as success.
     pub is_best_effort: bool,
     /// The kind of token in its `task_token`, if it has one.
@@ -164,6 +166,18 @@ pub enum LongPoll {
     Task,
     /// For something to read: may be dropped and made again.
     Read,
+}
+
+/// The responses that a synchronous namespace sends only if its standby has not taken over. Changes
+/// of the namespace's own record wait for the other cluster instead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fence {
+    /// Successes and rejections. Every kind that writes inherits this, because it can succeed
+    /// without a write for the standby to confirm.
+    Always,
+    /// Only rejections. A success always follows a confirmed write of this request, concerns only
+    /// the caller's connection to this cluster, or is a read that may be outdated.
+    Rejections,
 }
 
 /// The kind of token in a request's `task_token`.

@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 use super::{
     call::{Call, IncomingCall, left},
     legacy_calls, legacy_tokens,
-    rpc::{ErasedAnswer, ErasedCall, priority_of},
+    rpc::{Ended, ErasedAnswer, ErasedCall, priority_of},
 };
 use crate::{
     failover_hooks::polled_queue,
@@ -54,13 +54,6 @@ const REACH_EVERY: Duration = Duration::from_secs(1);
 const STRAY_FOR: Duration = Duration::from_secs(1);
 /// How long a stopping process keeps a call that waits for a worker.
 const STOP_GRACE: Duration = Duration::from_secs(3);
-
-/// How one attempt ended.
-enum Ended {
-    Answered(Result<ErasedAnswer, Status>),
-    /// The namespace became active elsewhere during the long poll.
-    Moved,
-}
 
 /// Where a refused call is tried again.
 enum RetryAt {
@@ -127,9 +120,17 @@ impl Host {
             let active = redirect::elsewhere(&namespace, &current).cloned();
             let target = named_active.take().or(active).filter(|_| may_forward);
             let call = self.call(incoming, row, namespace.clone());
-            let ended = match &target {
-                Some(cluster) => Box::pin(self.forward(cluster, &call, rpc, may_forward)).await,
-                None => self.serve_long_poll(&call, rpc, may_forward, false).await,
+            let ended = match (&target, self.standby_to_check(&namespace)) {
+                (Some(cluster), _) => {
+                    Box::pin(self.forward(cluster, &call, rpc, may_forward)).await
+                }
+                (None, None) => self.serve_long_poll(&call, rpc, may_forward, false).await,
+                (None, Some(standby)) => {
+                    let fence = rpc.fence();
+                    let serving = Box::pin(self.serve_long_poll(&call, rpc, may_forward, false));
+                    let fenced = Box::pin(self.fenced(&namespace, standby, fence, serving)).await;
+                    fenced.unwrap_or_else(|error| Ended::Answered(Err(error)))
+                }
             };
             let refused = match ended {
                 Ended::Moved if may_forward => continue,
@@ -155,9 +156,6 @@ impl Host {
                         () = self.moved(&namespace) => {}
                         () = tokio::time::sleep(REACH_EVERY) => {}
                     }
-                }
-                RetryAt::Nowhere if target.is_none() => {
-                    return Err(Box::pin(self.checked_rejection(&namespace, refused)).await);
                 }
                 RetryAt::Nowhere => return Err(refused),
                 RetryAt::Cluster(cluster) => named_active = Some(cluster),

@@ -5,7 +5,7 @@ use std::{any::Any, future::Future};
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer, nexus::Remote};
 use futures::{FutureExt, future::BoxFuture};
 use proto_messages::Wire;
-use proto_rpcs::{LongPoll, Priority};
+use proto_rpcs::{Fence, LongPoll, Priority};
 use proto_services::{Caller, Rpc};
 use tonic::{Request, Status, codec::CompressionEncoding, metadata::MetadataMap};
 
@@ -94,6 +94,11 @@ pub(crate) trait Serve: Rpc {
         ""
     }
 
+    /// Which responses to this request are checked with the standby of a synchronous namespace.
+    fn fence(&self) -> Fence {
+        Self::ROW.fence
+    }
+
     /// Whether this very request may stay open for long.
     fn is_long(&self) -> bool {
         Self::ROW.long_poll == LongPoll::Task
@@ -124,6 +129,9 @@ pub(crate) trait ErasedCall: Send + Sync {
     /// The pending activity that it names by its id.
     fn activity_id(&self) -> &str;
 
+    /// See [`Serve::fence`].
+    fn fence(&self) -> Fence;
+
     /// Whether it may stay open for long.
     fn is_long(&self) -> bool;
 
@@ -152,6 +160,13 @@ pub(crate) trait ErasedCall: Send + Sync {
 
     /// The empty answer.
     fn nothing(&self) -> ErasedAnswer;
+}
+
+/// How one attempt ended.
+pub(super) enum Ended {
+    Answered(Result<ErasedAnswer, Status>),
+    /// The namespace became active elsewhere during the long poll.
+    Moved,
 }
 
 /// An answer on its way back along the path.
@@ -222,6 +237,10 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
 
     fn activity_id(&self) -> &str {
         self.0.activity_id()
+    }
+
+    fn fence(&self) -> Fence {
+        self.0.fence()
     }
 
     fn is_long(&self) -> bool {

@@ -49,6 +49,11 @@ impl ServeHere for DeleteNamespaceRequest {
             Some(delay) => time::duration_from_proto(Some(delay)),
             None => host.settings.get(&limits::NAMESPACE_DELETE_DELAY),
         };
+        // A deleted namespace has no standby to wait for, so a deposed cluster must fail before.
+        host.manager
+            .confirm(&namespace)
+            .await
+            .map_err(refusal::of_change)?;
         let deleted = host.manager.delete(&namespace.id, delay).await;
         let deleted = deleted.map_err(refusal::of_change)?;
         Ok(DeleteNamespaceResponse {

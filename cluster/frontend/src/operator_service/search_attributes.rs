@@ -38,8 +38,7 @@ impl ServeHere for AddSearchAttributesRequest {
             true => usize::MAX,
             false => CUSTOM.iter().filter(|(_, of)| *of == kind).count(),
         };
-        let named = rules::add_search_attributes(there, &wanted, field_count)
-            .map_err(refusal::of_change)?;
+        let named = rules::add_search_attributes(there, &wanted, field_count);
         match change(host, &namespace, named).await {
             Ok(()) => Ok(AddSearchAttributesResponse {}),
             // Somebody else took the field since it was read.
@@ -59,7 +58,6 @@ impl ServeHere for RemoveSearchAttributesRequest {
         let namespace = stored(host, &self.namespace).await?;
         let there = &namespace.custom_search_attribute_aliases;
         let freed = rules::remove_search_attributes(there, &self.search_attributes);
-        let freed = freed.map_err(refusal::of_change)?;
         let changed = change(host, &namespace, freed).await;
         changed.map_err(refusal::of_change)?;
         Ok(RemoveSearchAttributesResponse {})
@@ -91,11 +89,16 @@ pub(crate) async fn stored(host: &Host, name: &str) -> Result<Arc<Namespace>, St
 async fn change(
     host: &Host,
     namespace: &Namespace,
-    aliases: HashMap<String, String>,
+    decided: Result<HashMap<String, String>, Refusal>,
 ) -> Result<(), Refusal> {
-    if aliases.is_empty() {
-        return Ok(());
-    }
+    let aliases = match decided {
+        Ok(aliases) if !aliases.is_empty() => aliases,
+        // The request may repeat an unconfirmed one, whose change it has found.
+        unchanged => {
+            host.manager.confirm(namespace).await?;
+            return unchanged.map(drop);
+        }
+    };
     let wanted = Update {
         config: Some(NamespaceConfig {
             custom_search_attribute_aliases: aliases,

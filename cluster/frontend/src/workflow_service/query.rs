@@ -34,15 +34,7 @@ impl Serve for QueryWorkflowRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),
         };
-        let query = host
-            .history
-            .query_workflow(call.onward_within(request, RESERVE));
-        match host.standby_to_check(&call.namespace) {
-            Some(standby) => {
-                let check = Box::pin(host.check_still_active(&call.namespace, standby));
-                Ok(futures::try_join!(query, check)?.0)
-            }
-            None => query.await,
-        }
+        let request = call.onward_within(request, RESERVE);
+        host.history.query_workflow(request).await
     }
 }

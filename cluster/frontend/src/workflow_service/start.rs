@@ -8,6 +8,8 @@ use proto_messages::{
         workflowservice::v1::{StartWorkflowExecutionRequest, StartWorkflowExecutionResponse},
     },
 };
+use proto_rpcs::Fence;
+use proto_services::Rpc;
 use tonic::Status;
 
 use crate::{
@@ -73,6 +75,14 @@ pub(crate) fn check(
 impl Serve for StartWorkflowExecutionRequest {
     fn begins_on(&self) -> Option<&str> {
         self.task_queue.as_ref().map(|queue| queue.name.as_str())
+    }
+
+    fn fence(&self) -> Fence {
+        match self.workflow_id_conflict_policy() {
+            // It can succeed without a write.
+            WorkflowIdConflictPolicy::UseExisting => Fence::Always,
+            _ => Self::ROW.fence,
+        }
     }
 
     async fn serve(
