@@ -17,6 +17,16 @@ check_deployment() {
     unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
 }
 
+# go_vet PATTERN...: go vet checks whole packages, so its findings in unlinted files are dropped.
+go_vet() {
+  local folder output status=0
+  for folder in $(linted_files "$@" | xargs -r dirname | sort -u); do
+    output=$(go -C "$folder" vet . 2>&1) && continue
+    if grep -v '^#' <<<"$output" | sed "s|^\(\./\)\?|$folder/|" | grep -vFf .ci/unlinted.txt; then status=1; fi
+  done
+  return "$status"
+}
+
 # Runs a `meridian up` command in the background and waits until it serves. Its output is in $WORK/up.out.
 start_up() {
   : >"$WORK/up.out"

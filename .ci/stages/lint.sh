@@ -6,16 +6,8 @@ lint_style() { bash .ci/style.sh; }
 lint_layers() { with_clippy cargo xtask layers; }
 lint_deny() { cargo deny --locked check --hide-inclusion-graph bans licenses sources; }
 lint_runner() { bash .ci/tests/runner.sh && bash .ci/tests/quick.sh; }
-
-# go vet checks whole packages, so its findings in unlinted files are dropped.
-lint_govet() {
-  local folder output status=0
-  for folder in $(linted_files '*.go' | xargs -r dirname | sort -u); do
-    output=$(go -C "$folder" vet . 2>&1) && continue
-    if grep -v '^#' <<<"$output" | sed "s|^\(\./\)\?|$folder/|" | grep -vFf .ci/unlinted.txt; then status=1; fi
-  done
-  return "$status"
-}
+# The stage "temporal-vet" checks the rest.
+lint_govet() { go_vet '*.go' ':!scenarios/compat/temporal'; }
 
 lint() {
   echo "-- $1"
