@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use namespaces::Namespace;
 use prost::Message;
 use proto_ids::{FailoverVersion, NamespaceId, RunId, RunKey, ShardId};
 use schema_store::{StoreError, queue::QueueStore};
@@ -78,9 +79,17 @@ impl Shard {
         let namespace = deps.registry.by_id(&key.namespace_id);
         match self.read(key, |_| ()).await {
             Ok(()) => {}
-            // A standby may yet bring it.
-            Err(ReadError::NotFound) if namespace.as_ref().is_some_and(|n| n.is_partial()) => {}
-            Err(ReadError::NotFound) => return Ok(()),
+            Err(ReadError::NotFound) => {
+                // The run may yet arrive: in a backfill, or on the stream of a third cluster.
+                let may_arrive = |n: &&Namespace| n.is_partial() || 2 < n.clusters.len();
+                let Some(namespace) = namespace.as_deref().filter(may_arrive) else {
+                    return Ok(());
+                };
+                // Repairs repeat deletions, whose copies would push other tombstones out.
+                if Some(namespace.failover_version) <= self.deleted_under(&key.run_id).await? {
+                    return Ok(());
+                }
+            }
             Err(ReadError::Shard(error)) => return Err(error),
         }
         if let Some(namespace) = namespace.filter(|namespace| namespace.is_global) {

@@ -142,6 +142,20 @@ async fn a_standby_does_not_bring_a_partial_cluster_a_run_of_whose_deletion_that
 }
 
 #[tokio::test]
+async fn a_deletion_that_overtakes_its_run_on_another_stream_is_remembered() {
+    let world = World::new(1, 1).await;
+    world.west.start("wf", RUN).await;
+    let mut failed_over = crate::world::namespace("north", 3);
+    failed_over.clusters.push("north".into());
+    world.east.registry.set(vec![failed_over]);
+    let shard = world.east.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    let late = crate::forms::Stream::all(&world.west, &world.east).await;
+    crate::forms::apply(&world, &late[0]).await.unwrap();
+    assert_eq!(status(&world.east, RUN).await, None);
+}
+
+#[tokio::test]
 async fn an_operators_termination_on_the_losing_side_holds() {
     let world = apart().await;
     world.west.ask(&key("wf", RUN), terminate("operator")).await;
