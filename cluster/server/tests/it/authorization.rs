@@ -214,7 +214,7 @@ pub async fn not_refused_of_unserved(to: &Channel, token: Option<&str>) -> Vec<S
 }
 
 /// A request that says nothing but this namespace.
-fn about(descriptors: &DescriptorPool, path: &str, namespace: &str) -> Vec<u8> {
+pub fn about(descriptors: &DescriptorPool, path: &str, namespace: &str) -> Vec<u8> {
     let (service, method) = path[1..].split_once('/').unwrap();
     let service = descriptors.get_service_by_name(service).unwrap();
     let method = service.methods().find(|m| m.name() == method).unwrap();

@@ -57,7 +57,7 @@ async fn printed_as(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
     )
 }
 
-async fn expect(cluster: &Cluster, expected: u8, line: &str) -> Value {
+pub async fn expect(cluster: &Cluster, expected: u8, line: &str) -> Value {
     let (code, output) = cli(cluster, line).await;
     assert_eq!(code, expected, "{line}: {output:#}");
     output

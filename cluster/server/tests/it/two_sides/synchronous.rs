@@ -1,5 +1,8 @@
 //! Synchronous namespaces: what callers see while the standby confirms, and while it does not.
 
+mod fence;
+mod running;
+
 use namespaces::{DURABILITY_KEY, SYNC_PHASE_KEY};
 use proto_failover::meridian::failover::v1::PreflightRequest;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
