@@ -17,6 +17,7 @@ mod operations;
 mod queries;
 mod repeats;
 mod results;
+mod running;
 mod schedules;
 mod settings;
 mod shape;
@@ -48,6 +49,7 @@ pub(crate) use limits::{
 };
 pub(crate) use loss_window::lost_within_window;
 pub(crate) use open::open_runs;
+pub(crate) use running::RUNNING_PREFIX;
 pub(crate) use settings::{settings_kept, unreplicated_settings};
 pub(crate) use state::{ClusterState, equal_state, parents_notified};
 pub(crate) use tail::lost_only_tail;
@@ -203,6 +205,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
     judgements.extend(queries::judge(case));
     judgements.extend(repeats::judge(case));
     judgements.extend(results::judge(case));
+    judgements.extend(running::judge(case));
     judgements.extend(schedules::judge(case));
     judgements.extend(families::judge(case));
     judgements.extend(terminations::judge(case));

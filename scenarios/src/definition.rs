@@ -196,6 +196,10 @@ pub struct Workload {
     /// Whether each client runs activities that heartbeat their progress and resume from it in the
     /// next attempt.
     pub heartbeats: bool,
+    /// Whether workflows with heartbeating, silent, queued and instant activities run throughout, on a
+    /// worker that follows the active cluster. The drill fails if one of their tasks times out, so a
+    /// simulation adds no faults of its own.
+    pub running: bool,
     /// Number of schedules per client. Each starts a workflow every second, and half of them are
     /// paused repeatedly.
     pub schedules: u32,
@@ -239,6 +243,7 @@ impl Default for Workload {
             mix_per_second: 0.4,
             mix: Vec::new(),
             heartbeats: false,
+            running: false,
             schedules: 0,
             all_rpcs: false,
             neighbours: 0,

@@ -8,6 +8,7 @@ mod interventions;
 mod mix;
 mod neighbours;
 mod probe;
+mod running;
 mod schedules;
 mod shared;
 mod updates;

@@ -35,6 +35,8 @@ pub enum Checker {
     HistoryShape,
     /// The next attempt of an activity receives every acknowledged heartbeat.
     Heartbeats,
+    /// No task times out although its worker lives (`workload.running`).
+    RunningWorkflows,
     /// Every Nexus operation completes once.
     NexusOperations,
     /// A query reflects the writes that were acknowledged before it.

@@ -59,7 +59,8 @@ impl fmt::Display for Reduction {
 pub(super) fn of_seed(drill: &Drill, seed: u64, less: &Reduction) -> (Drill, Vec<Trouble>) {
     let mut drill = drill.clone();
     drill.name = format!("{}-{seed}", drill.name);
-    if drill.benchmark {
+    // A random crash can lose a task on its way to the worker, which then rightly times out.
+    if drill.benchmark || drill.workload.running {
         (drill.short.rate, drill.short.time) = (less.load, less.time);
         return (drill, Vec::new());
     }

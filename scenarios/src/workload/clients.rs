@@ -13,7 +13,7 @@ use tokio::{task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use super::{Side, api, heartbeats, interventions, mix, schedules, updates};
+use super::{Side, api, heartbeats, interventions, mix, running, schedules, updates};
 use crate::{
     definition::{Drill, Kind, SharedStart, Span},
     oracle::{Op, Oracle, repeatable},
@@ -50,6 +50,7 @@ pub(crate) struct Traffic {
     pub(super) mix_per_second: f64,
     pub(super) kinds: Vec<Kind>,
     heartbeats: bool,
+    running: bool,
     all_rpcs: bool,
     live_retries: tokio::sync::Mutex<()>,
     /// How many schedules each client has.
@@ -100,6 +101,7 @@ impl Traffic {
                 false => load.mix.clone(),
             },
             heartbeats: load.heartbeats,
+            running: load.running,
             live_retries: Default::default(),
             all_rpcs: load.all_rpcs,
             schedules: load.schedules,
@@ -152,6 +154,9 @@ impl Traffic {
                 let nth = n * heartbeats::AT_ONCE + lane;
                 loops.spawn(heartbeats::run(self.clone(), nth, *home));
             }
+        }
+        if self.running {
+            loops.spawn(running::run(self.clone()));
         }
         loops
     }
@@ -253,6 +258,19 @@ impl Traffic {
             name: name.to_owned(),
         };
         self.repeat(home, id, &op).await;
+    }
+
+    /// Queries a workflow once, because no response is promised.
+    pub(super) async fn query(&self, at: usize, id: &str) {
+        let side = &self.sides[at];
+        let begun = Instant::now();
+        let outcome = side.client.query_signals(id).await;
+        let op = Op::Query {
+            signals: outcome.as_ref().copied().unwrap_or_default(),
+        };
+        let known = outcome.as_ref().map(drop);
+        self.oracle
+            .record(&side.cluster, op, id, "", begun.elapsed(), known);
     }
 
     /// Makes a call until it is acknowledged or refused for good.

@@ -261,7 +261,7 @@ impl<'a> Beats<'a> {
     }
 }
 
-fn queue(name: &str) -> TaskQueue {
+pub(super) fn queue(name: &str) -> TaskQueue {
     TaskQueue {
         name: name.to_owned(),
         ..Default::default()
@@ -303,7 +303,7 @@ fn schedule(queue_name: &str) -> Command {
     }
 }
 
-fn complete() -> Command {
+pub(super) fn complete() -> Command {
     let attributes = CompleteWorkflowExecutionCommandAttributes::default();
     Command {
         command_type: CommandType::CompleteWorkflowExecution as i32,

@@ -88,7 +88,7 @@ impl<'a> Thing<'a> {
                 };
                 self.start(&format!("messenger-{name}"), vec![signal]).await;
             }
-            (Kind::Query, Some(cart)) => self.query(cart).await,
+            (Kind::Query, Some(cart)) => self.traffic.query(self.home, cart).await,
             (Kind::Deletion, _) => self.delete().await,
             (Kind::Upsert, _) => {
                 let steps = vec![Step::Activities(1), Step::Upsert("packed".to_owned())];
@@ -133,19 +133,6 @@ impl<'a> Thing<'a> {
         self.traffic
             .signal_with_start(self.home, (&id, &id), &input, &signal)
             .await;
-    }
-
-    /// One attempt: nobody is promised an answer.
-    async fn query(&self, cart: &str) {
-        let side = &self.traffic.sides[self.home];
-        let begun = Instant::now();
-        let outcome = side.client.query_signals(cart).await;
-        let op = Op::Query {
-            signals: outcome.as_ref().copied().unwrap_or_default(),
-        };
-        let known = outcome.as_ref().map(drop);
-        let oracle = &self.traffic.oracle;
-        oracle.record(&side.cluster, op, cart, "", begun.elapsed(), known);
     }
 
     /// Deletes a workflow that has ended.

@@ -1,0 +1,260 @@
+//! The worker of the running workflows. Each has one activity, which the end of its id describes.
+//!
+//! It ignores a rejected response, as an SDK does. The checker finds the consequence in the history.
+
+use std::{fmt, time::Duration};
+
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
+use proto_messages::{
+    temporal::api::{
+        command::v1::{Command, ScheduleActivityTaskCommandAttributes, command::Attributes},
+        common::v1::{ActivityType, RetryPolicy, WorkflowExecution},
+        enums::v1::{CommandType, EventType},
+        workflowservice::v1 as api,
+    },
+    time::duration_to_proto,
+};
+use scenarios_load::{client::CALL_TIMEOUT, connect::timed, script::ACTIVITY_TYPE};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::balancer::Balancer;
+use crate::workload::heartbeats::{complete, queue};
+
+pub(super) const QUEUE: &str = "running";
+const LATE_QUEUE: &str = "running-late";
+const LATE_QUEUE_POLLED_AFTER: Duration = Duration::from_secs(15);
+/// Leaves ten seconds for a failover. A cluster that is isolated meanwhile sees it expire.
+const LATE_QUEUE_TIMEOUT: Duration = Duration::from_secs(25);
+const POLLERS: usize = 8;
+const POLL_TIMEOUT: Duration = Duration::from_secs(70);
+const HOUR: Duration = Duration::from_secs(3_600);
+/// Longer than a failover, and short enough that a stranded attempt is retried within the drill.
+const INSTANT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How a workflow's activity waits. Only `Instant` may have a second attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    /// Completes immediately.
+    Instant,
+    /// Waits in its task queue for a while, and then runs like `Silent`.
+    Queued,
+    /// Runs without heartbeats until the load stops.
+    Silent,
+    /// Runs until the load stops, with a heartbeat timeout of this many seconds.
+    Heartbeating(u64),
+}
+
+impl Activity {
+    fn of(execution: Option<&WorkflowExecution>) -> Option<Self> {
+        Some(match execution?.workflow_id.rsplit('-').next()? {
+            "instant" => Self::Instant,
+            "queued" => Self::Queued,
+            "silent" => Self::Silent,
+            seconds => Self::Heartbeating(seconds.parse().ok()?),
+        })
+    }
+
+    fn heartbeat_timeout(self) -> Option<Duration> {
+        match self {
+            Self::Heartbeating(seconds) => Some(Duration::from_secs(seconds)),
+            Self::Instant | Self::Queued | Self::Silent => None,
+        }
+    }
+
+    fn schedule(self) -> Command {
+        let is_instant = self == Self::Instant;
+        let attributes = ScheduleActivityTaskCommandAttributes {
+            activity_id: self.to_string(),
+            activity_type: Some(ActivityType {
+                name: ACTIVITY_TYPE.to_owned(),
+            }),
+            task_queue: Some(queue(if self == Self::Queued {
+                LATE_QUEUE
+            } else {
+                QUEUE
+            })),
+            start_to_close_timeout: Some(duration_to_proto(if is_instant {
+                INSTANT_TIMEOUT
+            } else {
+                HOUR
+            })),
+            schedule_to_start_timeout: (self == Self::Queued)
+                .then(|| duration_to_proto(LATE_QUEUE_TIMEOUT)),
+            heartbeat_timeout: self.heartbeat_timeout().map(duration_to_proto),
+            retry_policy: (!is_instant).then(|| RetryPolicy {
+                maximum_attempts: 1,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        Command {
+            command_type: CommandType::ScheduleActivityTask.into(),
+            attributes: Some(Attributes::ScheduleActivityTaskCommandAttributes(
+                attributes,
+            )),
+            ..Default::default()
+        }
+    }
+}
+
+impl fmt::Display for Activity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Instant => f.write_str("instant"),
+            Self::Queued => f.write_str("queued"),
+            Self::Silent => f.write_str("silent"),
+            Self::Heartbeating(seconds) => write!(f, "heartbeating-{seconds}"),
+        }
+    }
+}
+
+/// Polls until it is dropped. The lasting activities complete after `stop`.
+pub(super) async fn run(balancer: &Balancer, stop: &CancellationToken) {
+    let late = async {
+        stop.run_until_cancelled(sleep(LATE_QUEUE_POLLED_AFTER))
+            .await;
+        run_activities(balancer, LATE_QUEUE, stop).await;
+    };
+    futures::join!(
+        run_workflows(balancer),
+        run_activities(balancer, QUEUE, stop),
+        late
+    );
+}
+
+fn run_workflows(balancer: &Balancer) -> BoxFuture<'_, ()> {
+    stream::repeat_with(move || poll_workflow_task(balancer))
+        .buffer_unordered(POLLERS)
+        .for_each_concurrent(None, move |task| complete_workflow_task(balancer, task))
+        .boxed()
+}
+
+fn run_activities<'a>(
+    balancer: &'a Balancer,
+    name: &'a str,
+    stop: &'a CancellationToken,
+) -> BoxFuture<'a, ()> {
+    stream::repeat_with(move || poll_activity_task(balancer, name))
+        .buffer_unordered(POLLERS)
+        .for_each_concurrent(None, move |task| run_activity(balancer, task, stop))
+        .boxed()
+}
+
+async fn poll_workflow_task(balancer: &Balancer) -> api::PollWorkflowTaskQueueResponse {
+    let polled = balancer.call(|side| async move {
+        let request = api::PollWorkflowTaskQueueRequest {
+            namespace: side.namespace(),
+            task_queue: Some(queue(QUEUE)),
+            identity: QUEUE.to_owned(),
+            ..Default::default()
+        };
+        side.api()
+            .poll_workflow_task_queue(timed(request, POLL_TIMEOUT))
+            .await
+    });
+    polled
+        .await
+        .map(tonic::Response::into_inner)
+        .unwrap_or_default()
+}
+
+async fn poll_activity_task(balancer: &Balancer, name: &str) -> api::PollActivityTaskQueueResponse {
+    let polled = balancer.call(|side| async move {
+        let request = api::PollActivityTaskQueueRequest {
+            namespace: side.namespace(),
+            task_queue: Some(queue(name)),
+            identity: QUEUE.to_owned(),
+            ..Default::default()
+        };
+        side.api()
+            .poll_activity_task_queue(timed(request, POLL_TIMEOUT))
+            .await
+    });
+    polled
+        .await
+        .map(tonic::Response::into_inner)
+        .unwrap_or_default()
+}
+
+async fn complete_workflow_task(balancer: &Balancer, task: api::PollWorkflowTaskQueueResponse) {
+    let Some(activity) = Activity::of(task.workflow_execution.as_ref()) else {
+        return;
+    };
+    let events = task.history.unwrap_or_default().events;
+    let has = |kind| events.iter().any(|event| event.event_type() == kind);
+    let command = if has(EventType::ActivityTaskCompleted) || has(EventType::ActivityTaskTimedOut) {
+        Some(complete())
+    } else {
+        (!has(EventType::ActivityTaskScheduled)).then(|| activity.schedule())
+    };
+    let completed = balancer.call(|side| {
+        let request = api::RespondWorkflowTaskCompletedRequest {
+            namespace: side.namespace(),
+            task_token: task.task_token.clone(),
+            commands: Vec::from_iter(command.clone()),
+            identity: QUEUE.to_owned(),
+            ..Default::default()
+        };
+        async move {
+            side.api()
+                .respond_workflow_task_completed(timed(request, CALL_TIMEOUT))
+                .await
+        }
+    });
+    let _ = completed.await;
+}
+
+async fn run_activity(
+    balancer: &Balancer,
+    task: api::PollActivityTaskQueueResponse,
+    stop: &CancellationToken,
+) {
+    let Some(activity) = Activity::of(task.workflow_execution.as_ref()) else {
+        return;
+    };
+    if let Some(timeout) = activity.heartbeat_timeout() {
+        stop.run_until_cancelled(heartbeat_forever(balancer, &task, timeout))
+            .await;
+    } else if activity != Activity::Instant {
+        stop.cancelled().await;
+    }
+    let completed = balancer.call(|side| {
+        let request = api::RespondActivityTaskCompletedRequest {
+            namespace: side.namespace(),
+            task_token: task.task_token.clone(),
+            ..Default::default()
+        };
+        async move {
+            side.api()
+                .respond_activity_task_completed(timed(request, CALL_TIMEOUT))
+                .await
+        }
+    });
+    let _ = completed.await;
+}
+
+async fn heartbeat_forever(
+    balancer: &Balancer,
+    task: &api::PollActivityTaskQueueResponse,
+    timeout: Duration,
+) {
+    loop {
+        // SDKs throttle heartbeats to this rate.
+        let throttle = sleep(timeout * 4 / 5);
+        let recorded = balancer.call(|side| {
+            let request = api::RecordActivityTaskHeartbeatRequest {
+                namespace: side.namespace(),
+                task_token: task.task_token.clone(),
+                ..Default::default()
+            };
+            async move {
+                side.api()
+                    .record_activity_task_heartbeat(timed(request, CALL_TIMEOUT))
+                    .await
+            }
+        });
+        let _ = recorded.await;
+        throttle.await;
+    }
+}
