@@ -91,8 +91,7 @@ impl Profile {
             let channel = connected.map_err(|error| unreachable(&error).in_handshake(&error))?;
             // A rejected client certificate, or a port that expects TLS, shows only in the first
             // call. Any status from the server proves that the connection works.
-            let mut client = WorkflowServiceClient::new(channel.clone());
-            match client.get_system_info(GetSystemInfoRequest {}).await {
+            match probe(&channel).await {
                 Err(status) if Unreachable::is_transport(&status) => Err(unreachable(&status)),
                 _ => Ok(Connection {
                     channel,
@@ -103,6 +102,26 @@ impl Profile {
         };
         let opened = tokio::time::timeout(RESPONSE_TIMEOUT, open).await;
         opened.unwrap_or_else(|_| Err(Unreachable::silent(address, RESPONSE_TIMEOUT)))
+    }
+}
+
+/// Makes a first call. The HTTP/2 client can leave a call pending for good if the server closes the
+/// connection in the same instant, so a call that is slow gets a second one beside it.
+async fn probe(channel: &Channel) -> Result<(), tonic::Status> {
+    const SECOND_CALL_AFTER: Duration = Duration::from_secs(2);
+    let call = || async {
+        let mut client = WorkflowServiceClient::new(channel.clone());
+        let response = client.get_system_info(GetSystemInfoRequest {}).await;
+        response.map(drop)
+    };
+    let second = async {
+        tokio::time::sleep(SECOND_CALL_AFTER).await;
+        call().await
+    };
+    tokio::select! {
+        biased;
+        result = call() => result,
+        result = second => result,
     }
 }
 
