@@ -3,12 +3,14 @@
 import asyncio
 import signal
 import subprocess
+from datetime import datetime
 from typing import Any
 
 from faults import Destroy, Fault, Freeze
 
 from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
+SLOW_WITNESS_ONE_WAY_SECONDS = 0.3
 # Any deadlock with the server's transactions must end theirs.
 LOCK_ALL_TABLES = """
 SET deadlock_timeout = '1h';
@@ -23,6 +25,10 @@ class Automatic(Fault):
     is_automatic = True
     # The kind of the operation that the surviving cluster must record.
     decision = "automatic"
+    # Whether the failed cluster stores timeouts while the fault lasts.
+    keeps_firing_timers = False
+    # The Unix time of the surviving cluster's decision. `fail_over` sets it.
+    decided: float
 
     async def prepare(self) -> None:
         await self.deployment.active.cli(f"namespace update -n {NAMESPACE} --durability sync")
@@ -31,17 +37,18 @@ class Automatic(Fault):
         self.earlier = {operation["id"] for operation in await self._operations()}
 
     async def fail_over(self) -> str:
-        decisions: list[str] = []
+        decisions: list[dict[str, Any]] = []
 
         async def has_decided() -> bool:
             await asyncio.sleep(1)
             operations = await self._operations()
-            decisions.extend(o["id"] for o in operations if o["kind"] == self.decision and o["id"] not in self.earlier)
+            decisions.extend(o for o in operations if o["kind"] == self.decision and o["id"] not in self.earlier)
             return bool(decisions)
 
         await until(f"{self.peer.name} has recorded its decision", has_decided)
         self.deployment.active, self.deployment.standby = self.peer, self.failed
-        return decisions[0]
+        self.decided = datetime.fromisoformat(decisions[0]["start_time"]).timestamp()
+        return str(decisions[0]["id"])
 
     async def rejoin(self) -> None:
         await self.repair()
@@ -94,6 +101,8 @@ class DeadMatching(Automatic):
 class Isolated(Automatic):
     """The active cluster loses its peer and the witness, but HAProxy still reaches it."""
 
+    keeps_firing_timers = True
+
     async def inject(self) -> None:
         self.deployment.stall_links()
         self.failed.witness_link.delay = 3600
@@ -118,6 +127,19 @@ class LostStandby(Automatic):
         await self.failed.start()
 
 
+class FrozenStandby(LostStandby):
+    """The witness is also slow, so confirmations time out before the active cluster continues alone."""
+
+    async def inject(self) -> None:
+        self.failed.send_signal(signal.SIGSTOP)
+        self.peer.witness_link.delay = SLOW_WITNESS_ONE_WAY_SECONDS
+
+    async def repair(self) -> None:
+        self.peer.witness_link.delay = 0
+        self.deployment.reset_links()
+        self.failed.send_signal(signal.SIGCONT)
+
+
 AUTOMATIC_FAULTS: dict[str, type[Fault]] = {
     "auto-destroy": Destroyed,
     "auto-freeze": Frozen,
@@ -125,4 +147,5 @@ AUTOMATIC_FAULTS: dict[str, type[Fault]] = {
     "auto-dead-matching": DeadMatching,
     "auto-isolate": Isolated,
     "auto-lose-standby": LostStandby,
+    "auto-freeze-standby": FrozenStandby,
 }

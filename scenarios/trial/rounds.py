@@ -7,7 +7,7 @@ import json
 import sys
 import time
 from collections.abc import AsyncIterator, Coroutine
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from checker import CLOSE, History, Violation, check, count_lost_events
@@ -51,6 +51,8 @@ class Outcome:
     violations: list[Violation]
     # The longest wait of a signal, in synchronous rounds.
     write_pause_seconds: float | None = None
+    # The time from the fault until each running workflow made progress, in automatic rounds.
+    continued_seconds: dict[str, float] = field(default_factory=dict)
 
 
 @contextlib.asynccontextmanager

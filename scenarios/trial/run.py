@@ -14,12 +14,14 @@ import sys
 import tempfile
 import time
 import traceback
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from automatic_faults import AUTOMATIC_FAULTS
+from automatic_faults import AUTOMATIC_FAULTS, Automatic, LostStandby
+from automatic_round import AutomaticRound
 from checker import Violation
 from deployment import PORT_COUNT, ROOT, deploy
 from faults import FAULTS, Fault
@@ -37,6 +39,9 @@ ALL_FAULTS = FAULTS | AUTOMATIC_FAULTS
 RECOVERY_TARGET_SECONDS = 5
 AUTOMATIC_TARGET_SECONDS = 10
 WRITE_PAUSE_TARGET_SECONDS = 5
+# The short heartbeat timeout limits the time in which a worker must reconnect after a takeover.
+ENFORCED_HEARTBEAT_TIMEOUT_SECONDS = 5
+HEARTBEAT_TIMEOUT_SECONDS = 12
 
 
 @dataclass
@@ -62,7 +67,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--enforce-recovery",
         action="store_true",
-        help=f"fail if no workflow completes within {RECOVERY_TARGET_SECONDS} s of a failover command, or {AUTOMATIC_TARGET_SECONDS} s of an automatic fault",
+        help=f"fail if recovery takes over {RECOVERY_TARGET_SECONDS} s from a failover command, or {AUTOMATIC_TARGET_SECONDS} s from an automatic fault",
     )
     parser.add_argument("--hang-after", type=float, default=45, metavar="SECONDS", help="the limit for each phase of a workflow (default: 45)")
     parser.add_argument("--port", type=int, default=23000, help=f"the first of {PORT_COUNT} ports; a multiple of 100 (default: 23000)")
@@ -90,13 +95,13 @@ def require_environment(arguments: argparse.Namespace, binary: Path) -> None:
         sys.exit(f"port {port} is in use; choose another range with --port")
 
 
-def recovery(kind: type[Fault], outcome: Outcome) -> tuple[float, int]:
-    """Returns the time that counts for this fault, and its target."""
-    if not kind.moves_namespace:
-        return outcome.write_pause_seconds or 0, WRITE_PAUSE_TARGET_SECONDS
-    if kind.is_automatic:
-        return outcome.recovery_from_fault_seconds, AUTOMATIC_TARGET_SECONDS
-    return outcome.recovery_from_command_seconds, RECOVERY_TARGET_SECONDS
+def find_missed_targets(kind: type[Fault], outcome: Outcome) -> Iterator[str]:
+    if kind is LostStandby and (outcome.write_pause_seconds or 0) > WRITE_PAUSE_TARGET_SECONDS:
+        yield f"the target for the write pause is {WRITE_PAUSE_TARGET_SECONDS} s"
+    if kind.is_automatic and outcome.recovery_from_fault_seconds > AUTOMATIC_TARGET_SECONDS:
+        yield f"the target is {AUTOMATIC_TARGET_SECONDS} s"
+    if not kind.is_automatic and outcome.recovery_from_command_seconds > RECOVERY_TARGET_SECONDS:
+        yield f"the target is {RECOVERY_TARGET_SECONDS} s"
 
 
 async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, worker: list[str], folder: Path) -> None:
@@ -112,11 +117,14 @@ async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, 
         client = await deployment.connect(deployment.address)
         for number, fault in enumerate(arguments.fault, 1):
             kind = ALL_FAULTS[fault]
-            round_type = SynchronousRound if kind.is_synchronous else Round
-            outcome = await round_type(deployment, client, number, fault, kind, arguments.hang_after).run()
-            seconds, target = recovery(kind, outcome)
-            if arguments.enforce_recovery and seconds > target:
-                outcome.violations.append(Violation("slow-recovery", f"{number}-{fault}", f"the target is {target} s"))
+            if issubclass(kind, Automatic):
+                heartbeat_timeout = ENFORCED_HEARTBEAT_TIMEOUT_SECONDS if arguments.enforce_recovery else HEARTBEAT_TIMEOUT_SECONDS
+                outcome = await AutomaticRound(deployment, client, number, fault, kind, arguments.hang_after, heartbeat_timeout).run()
+            else:
+                round_type = SynchronousRound if kind.is_synchronous else Round
+                outcome = await round_type(deployment, client, number, fault, kind, arguments.hang_after).run()
+            if arguments.enforce_recovery:
+                outcome.violations += [Violation("slow-recovery", f"{number}-{fault}", detail) for detail in find_missed_targets(kind, outcome)]
             trial.rounds.append(outcome)
 
 
@@ -153,6 +161,9 @@ def print_trial(trial: Trial) -> None:
             f" and {outcome.repeated_activities} repeated activities; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
             f" {response}"
         )
+        if outcome.continued_seconds:
+            workflow_id, seconds = max(outcome.continued_seconds.items(), key=lambda item: item[1])
+            print(f"  the last running workflow to continue was {workflow_id}, after {seconds:.1f} s")
         for violation in outcome.violations:
             print(f"  {violation.kind} {violation.workflow_id}: {violation.detail}")
     if trial.error:

@@ -24,13 +24,12 @@ class SynchronousRound(Round):
         traffic = [self._guard(prefix, send_random_traffic(self.client, prefix)) for prefix in prefixes]
         async with in_background(*traffic, self._send_signals()):
             self._progress("running the accounts")
-            await self._run_phase("replicated")
-            await self._run_phase("lost")
+            await self._start_workflows()
             before = await self._read_histories([account.workflow_id for account in self.accounts])
             executions = self._count_executions()
             self._progress("injecting the fault")
             injected = time.monotonic()
-            await self.fault.inject()
+            await self._inject()
             self._progress("failing over")
             commanded = time.monotonic()
             async with in_background(self._measure_recovery(version if self.fault.moves_namespace else 0)) as (recovery,):
@@ -38,9 +37,8 @@ class SynchronousRound(Round):
                 failed_over = time.monotonic()
                 recovered = await recovery
             self._progress("continuing the accounts")
-            await self._run_phase("recovered")
-        self._progress("rejoining")
-        await self.fault.rejoin()
+            await self._continue_workflows()
+        await self._rejoin()
         self._progress("closing the accounts")
         histories = await self._close_accounts()
         self.deployment.require_running()
@@ -67,6 +65,20 @@ class SynchronousRound(Round):
             violations=self.violations,
             write_pause_seconds=round(max(pauses), 2),
         )
+
+    async def _start_workflows(self) -> None:
+        await self._run_phase("replicated")
+        await self._run_phase("lost")
+
+    async def _inject(self) -> None:
+        await self.fault.inject()
+
+    async def _continue_workflows(self) -> None:
+        await self._run_phase("recovered")
+
+    async def _rejoin(self) -> None:
+        self._progress("rejoining")
+        await self.fault.rejoin()
 
     def _cases(self) -> dict[str, Case]:
         """The token cases continue only if their first activity is lost."""
