@@ -25,7 +25,7 @@ class Automatic(Fault):
     is_automatic = True
     # The kind of the operation that the surviving cluster must record.
     decision = "automatic"
-    # Whether the failed cluster stores timeouts while the fault lasts.
+    # Whether the failed cluster can store timeouts while the fault lasts.
     keeps_firing_timers = False
     # The Unix time of the surviving cluster's decision. `fail_over` sets it.
     decided: float

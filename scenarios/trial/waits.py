@@ -50,7 +50,7 @@ def list_waits(*, moves_namespace: bool, short_heartbeat_timeout: float) -> dict
             waits[f"{step}-{release.value}"] = Wait(step, release)
 
     # An isolated cluster fires no timer on a shard that has an unconfirmed write, such as a
-    # heartbeat. With rare heartbeats and several copies, it times out at least some of these.
+    # heartbeat. With rare heartbeats and several copies, some of these timers still fire there.
     for copy in range(SLOW_HEARTBEAT_COPIES):
         waits[f"slow-heartbeat{copy}"] = Wait(
             "activity", Release.HEALED, heartbeat_timeout=LONG_HEARTBEAT_TIMEOUT_SECONDS, heartbeat_interval=SLOW_HEARTBEAT_INTERVAL_SECONDS
