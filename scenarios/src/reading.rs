@@ -275,7 +275,37 @@ pub(crate) struct Convergence {
     /// How long it took; absent when it did not happen in time.
     pub(crate) took: Option<Duration>,
     /// Runs that are not equal.
-    pub(crate) unequal: usize,
+    pub(crate) unequal: Vec<RunKey>,
+}
+
+impl Convergence {
+    /// Returns a line for each unequal run, with its last event in each cluster.
+    pub(crate) fn evidence(&self) -> Vec<String> {
+        let line = |key: &RunKey| {
+            let ends = self.clusters.iter().map(|held| {
+                let cluster = &held.cluster;
+                match held.runs.get(key).and_then(|events| events.last()) {
+                    Some(last) => format!(
+                        "{cluster} ends with {:?} {}@{}",
+                        last.event_type(),
+                        last.event_id,
+                        last.version
+                    ),
+                    None => format!("{cluster} returned no history"),
+                }
+            });
+            let (workflow_id, run_id) = key;
+            format!(
+                "{workflow_id} run {run_id}: {}",
+                Vec::from_iter(ends).join(", ")
+            )
+        };
+        self.unequal
+            .iter()
+            .take(crate::check::EVIDENCE_MAX)
+            .map(line)
+            .collect()
+    }
 }
 
 /// Reads again and again what is not yet equal on all sides, until all is or the drill's time is over. Runs are
@@ -336,11 +366,11 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
                 settled.insert(key.clone());
             }
         }
-        let unequal = pending.iter().filter(|key| !settled.contains(key)).count();
+        let unequal = Vec::from_iter(pending.difference(&settled).cloned());
         // Lists must have been read since the last change, or a run only one side knows is missed; and what was read last
         // may name others.
         let is_whole = lists_read && named_by(&clusters).all(|run| runs.contains(&run));
-        if unequal == 0 && is_whole {
+        if unequal.is_empty() && is_whole {
             let took = Some(begun.elapsed());
             return Convergence {
                 clusters,

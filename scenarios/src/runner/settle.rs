@@ -7,7 +7,7 @@ use scenarios_load::client::Whose;
 
 use super::{Course, WIND_DOWN, measure, millis};
 use crate::{
-    check::{self, Case, is_open, within},
+    check::{self, Case, Judgement, is_open, within},
     fault::troubles::Trouble,
     oracle::Op,
     reading::{self, Convergence},
@@ -28,6 +28,8 @@ impl Course<'_> {
         let (final_version, active) = self.active_side().await?;
         let mut read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
         let first_took = read.took;
+        // Finishing the open workflows can remove the difference.
+        let evidence = read.evidence();
         if self.drill.workload.all_rpcs {
             self.check_parked_workflows(&read.clusters, &active).await;
         }
@@ -42,16 +44,20 @@ impl Course<'_> {
                 break;
             }
         }
-        self.judgements.extend(within(
+        let in_time = within(
             "the clusters converge in time",
             first_took
                 .and(read.took)
                 .map(|_| millis(first_took.unwrap_or_default())),
             Some(self.drill.limits.converge),
-        ));
+        );
+        self.judgements.extend(in_time.map(|judgement| Judgement {
+            evidence,
+            ..judgement
+        }));
         if read.took.is_none() {
             self.progress
-                .say(&format!("{} runs still differ", read.unequal));
+                .say(&format!("{} runs still differ", read.unequal.len()));
         }
         self.faults.converge_ms = first_took.map(millis);
         let mut case = Case {
