@@ -106,6 +106,8 @@ async fn query_after_failovers(traffic: &Traffic, balancer: &Balancer) {
         traffic
             .signal(new, ID, &format!("failover-{failovers}"))
             .await;
+        // The checker cannot order two calls of the same millisecond.
+        sleep(Duration::from_millis(10)).await;
         traffic.query(old, ID).await;
         old = new;
     }
