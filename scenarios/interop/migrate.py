@@ -243,7 +243,8 @@ def main() -> None:
     logging.basicConfig(level=logging.CRITICAL)
     Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=LoggingConfig(filter="off"))))
     with tempfile.TemporaryDirectory(prefix="migrate-") as temporary:
-        asyncio.run(migrate(arguments.temporal, arguments.port, (arguments.keep or Path(temporary)).resolve()))
+        # After a failure, `asyncio.run` would wait for ever for clients that retry the stopped servers.
+        asyncio.new_event_loop().run_until_complete(migrate(arguments.temporal, arguments.port, (arguments.keep or Path(temporary)).resolve()))
     print("The guide was followed to its end.")
 
 

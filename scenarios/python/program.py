@@ -2,6 +2,7 @@
 
 import os
 import sys
+import traceback
 from collections.abc import Callable
 from typing import NoReturn
 
@@ -16,6 +17,9 @@ def run_and_exit(main: Callable[[], int | None]) -> NoReturn:
         verdict = main()
     except SystemExit as ended:
         verdict = ended.code
+    except Exception:  # noqa: BLE001 - the traceback is printed, and the exit code is 1
+        traceback.print_exc()
+        verdict = 1
     if isinstance(verdict, str):
         print(verdict, file=sys.stderr)
         verdict = 1

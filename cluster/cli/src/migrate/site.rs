@@ -203,6 +203,24 @@ fn is_temporary(status: &Status) -> bool {
         }
         // After a handover, a cluster's hosts learn within seconds that it is active.
         Code::FailedPrecondition => status.message().contains("is active in cluster"),
+        // Temporal occasionally loses the name between its own services, when it queries the workflow
+        // of a deployment. Every request of a migration that needs a namespace names it.
+        Code::InvalidArgument => status.message() == "Namespace is empty.",
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_argument_is_retried_only_if_temporal_lost_the_namespace() {
+        assert!(is_temporary(&Status::invalid_argument(
+            "Namespace is empty."
+        )));
+        assert!(!is_temporary(&Status::invalid_argument(
+            "Namespace not set on request."
+        )));
     }
 }
