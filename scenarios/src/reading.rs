@@ -13,7 +13,8 @@ use futures::{StreamExt, stream};
 use proto_messages::{
     Wire,
     temporal::api::{
-        history::v1::{History, HistoryEvent},
+        enums::v1::EventType,
+        history::v1::{History, HistoryEvent, history_event::Attributes},
         workflowservice::v1::{
             CountWorkflowExecutionsRequest, DescribeWorkflowExecutionRequest,
             ListWorkflowExecutionsRequest,
@@ -148,7 +149,8 @@ pub(crate) async fn histories(side: &Side, runs: &BTreeSet<RunKey>) -> Histories
         .buffer_unordered(READ_AT_ONCE);
     while let Some((key, result)) = results.next().await {
         match result {
-            Ok(events) => {
+            Ok(mut events) => {
+                drop_transient_events(&mut events);
                 read.runs.insert(key, events);
             }
             Err(status) if status.code() == Code::NotFound => {}
@@ -159,6 +161,22 @@ pub(crate) async fn histories(side: &Side, runs: &BTreeSet<RunKey>) -> Histories
         }
     }
     read
+}
+
+/// Removes the events of a workflow task's retry that has not completed. The API appends them to a
+/// history, but they are neither stored nor replicated, so each cluster shows its own attempt.
+fn drop_transient_events(events: &mut Vec<HistoryEvent>) {
+    let is_started =
+        events.last().map(HistoryEvent::event_type) == Some(EventType::WorkflowTaskStarted);
+    let scheduled = events.len().saturating_sub(if is_started { 2 } else { 1 });
+    let attributes = events
+        .get(scheduled)
+        .and_then(|event| event.attributes.as_ref());
+    if let Some(Attributes::WorkflowTaskScheduledEventAttributes(task)) = attributes
+        && 1 < task.attempt
+    {
+        events.truncate(scheduled);
+    }
 }
 
 /// The pending workflow tasks of runs that are open. One that cannot be described is left out.
@@ -414,4 +432,43 @@ fn is_equal_everywhere(clusters: &[Histories], key: &RunKey) -> bool {
         held.is_some_and(|held| equal_difference(events, held).is_none())
     };
     others.iter().all(is_equal)
+}
+
+#[cfg(test)]
+mod tests {
+    use proto_messages::temporal::api::history::v1::WorkflowTaskScheduledEventAttributes;
+
+    use super::*;
+
+    fn event(kind: EventType) -> HistoryEvent {
+        HistoryEvent {
+            event_type: kind.into(),
+            ..Default::default()
+        }
+    }
+
+    fn scheduled(attempt: i32) -> HistoryEvent {
+        let task = WorkflowTaskScheduledEventAttributes {
+            attempt,
+            ..Default::default()
+        };
+        HistoryEvent {
+            attributes: Some(Attributes::WorkflowTaskScheduledEventAttributes(task)),
+            ..event(EventType::WorkflowTaskScheduled)
+        }
+    }
+
+    #[test]
+    fn only_a_retry_that_has_not_completed_is_dropped() {
+        let kept = |attempt, later: &[EventType]| {
+            let mut events = vec![event(EventType::WorkflowTaskFailed), scheduled(attempt)];
+            events.extend(later.iter().copied().map(event));
+            drop_transient_events(&mut events);
+            events.len()
+        };
+        let started = EventType::WorkflowTaskStarted;
+        assert_eq!([kept(2, &[]), kept(2, &[started])], [1, 1]);
+        assert_eq!([kept(1, &[]), kept(1, &[started])], [2, 3]);
+        assert_eq!(kept(2, &[started, EventType::WorkflowTaskCompleted]), 4);
+    }
 }
