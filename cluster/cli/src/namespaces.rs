@@ -3,6 +3,7 @@
 mod durability;
 mod failover;
 mod mark_complete;
+mod reconnect_timeout;
 pub(crate) mod rejoin;
 mod switchover;
 mod update;
@@ -38,7 +39,7 @@ pub enum NamespaceCommand {
     Describe(OneArgs),
     /// Register a namespace. A namespace with several clusters is global (replicated).
     Register(RegisterArgs),
-    /// Set the clusters that a namespace is replicated to, or its durability.
+    /// Set the clusters that a namespace is replicated to, its durability, or its worker reconnect timeout.
     ///
     /// A cluster that is added also receives the existing workflows (backfill). Point --address at
     /// the namespace's active cluster.
@@ -113,6 +114,9 @@ pub struct RegisterArgs {
     /// When its writes are acknowledged.
     #[command(flatten)]
     pub durability: durability::DurabilityArgs,
+    /// How long workers have to reconnect after a takeover.
+    #[command(flatten)]
+    pub reconnect_timeout: reconnect_timeout::ReconnectTimeoutArgs,
     /// Where and how.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -133,6 +137,8 @@ struct Shown {
     /// For a synchronous namespace: `catching-up`, `enforced` or `guaranteed`.
     sync_phase: Option<String>,
     sync_standby: Option<String>,
+    /// Such as `5s`; unset if it is off.
+    worker_reconnect_timeout: Option<String>,
     retention_days: f64,
     description: String,
 }
@@ -184,10 +190,12 @@ async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {
     let seconds = args.retention_days.checked_mul(86_400);
     let seconds = seconds.context("--retention-days is out of range")?;
     let server = args.global.connect.connect().await?;
+    let mut data = args.durability.data()?;
+    data.extend(args.reconnect_timeout.data(&server).await?);
     let request = RegisterNamespaceRequest {
         namespace: args.namespace.clone(),
         description: args.description,
-        data: args.durability.data()?,
+        data,
         workflow_execution_retention_period: Some(prost_types::Duration { seconds, nanos: 0 }),
         is_global_namespace: args.clusters.len() > 1,
         clusters: named(args.clusters),
@@ -256,19 +264,30 @@ fn rows(all: &[Shown]) -> Vec<String> {
                 s.active_cluster.clone(),
                 s.clusters.join(","),
                 s.failover_version.to_string(),
-                match &s.sync_phase {
-                    _ if !s.global => "local".into(),
-                    Some(phase) => {
-                        let standby = s.sync_standby.as_deref().unwrap_or("no standby");
-                        format!("{}, sync to {standby} ({phase})", s.replication_state)
-                    }
-                    None => s.replication_state.into(),
-                },
+                s.replication(),
                 format!("{} d", s.retention_days),
                 s.state.into(),
             ]
         }),
     )
+}
+
+impl Shown {
+    /// Returns the text of the column `replication`.
+    fn replication(&self) -> String {
+        if !self.global {
+            return "local".to_owned();
+        }
+        let mut text = self.replication_state.to_owned();
+        if let Some(phase) = &self.sync_phase {
+            let standby = self.sync_standby.as_deref().unwrap_or("no standby");
+            text += &format!(", sync to {standby} ({phase})");
+        }
+        if let Some(timeout) = &self.worker_reconnect_timeout {
+            text += &format!(", worker reconnect timeout {timeout}");
+        }
+        text
+    }
 }
 
 impl From<DescribeNamespaceResponse> for Shown {
@@ -285,6 +304,7 @@ impl From<DescribeNamespaceResponse> for Shown {
             },
             sync_phase: sync.phase,
             sync_standby: sync.standby,
+            worker_reconnect_timeout: reconnect_timeout::described(&info.data),
             name: info.name,
             id: info.id,
             state: match NamespaceState::try_from(info.state) {

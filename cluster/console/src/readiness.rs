@@ -25,6 +25,8 @@ pub(crate) struct Namespace {
     pub failover_version: i64,
     /// Set for a synchronous namespace.
     pub sync_phase: Option<String>,
+    /// Set if the attempts of workers that do not reconnect after a takeover time out.
+    pub worker_reconnect_timeout: Option<String>,
 }
 
 /// The state of one standby of a namespace.
@@ -47,6 +49,9 @@ impl From<DescribeNamespaceResponse> for Namespace {
             .map(|cluster| cluster.cluster_name);
         Self {
             sync_phase: info.data.get("meridian.syncPhase").cloned(),
+            worker_reconnect_timeout: (info.data.get("meridian.workerReconnectTimeout"))
+                .filter(|value| *value != "off")
+                .cloned(),
             name: info.name,
             id: info.id,
             standbys: clusters.filter(|cluster| *cluster != active).collect(),

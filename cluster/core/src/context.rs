@@ -144,6 +144,8 @@ pub struct Limits {
     pub eager_activities: bool,
     /// Whether a response waits until a standby has stored the decision.
     pub waits_for_standby: bool,
+    /// Whether each started attempt of an activity gets a [`crate::TaskKind::WorkerCheck`].
+    pub checks_workers: bool,
     /// How long a chain of workflow tasks that only keep themselves alive may last (30 min).
     pub workflow_task_heartbeat_timeout: Duration,
     /// The names of the namespace's custom search attributes: commands have names, events the fields behind them.
@@ -264,6 +266,7 @@ impl Default for Limits {
             reset_points_limit: 20,
             eager_activities: false,
             waits_for_standby: false,
+            checks_workers: false,
             workflow_task_heartbeat_timeout: Duration::from_secs(1_800),
             search_attribute_aliases: Aliases::default(),
             other_namespaces: Vec::new(),

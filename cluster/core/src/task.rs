@@ -91,6 +91,16 @@ pub enum TaskKind {
     /// Delete the run if this cluster becomes active before another cluster has carried out the
     /// deletion that it acknowledged.
     InheritDeletion,
+    /// After each takeover, time a started attempt out unless its worker reconnects. The task is
+    /// parked in every cluster until the attempt ends.
+    WorkerCheck {
+        /// The activity's scheduled event.
+        scheduled_event_id: EventId,
+        /// The attempt that is running.
+        attempt: i32,
+        /// The stamp it was made under.
+        stamp: i32,
+    },
 
     // Timer: at `fire_at`.
     /// A timer the workflow started.
@@ -281,6 +291,8 @@ pub enum TaskType {
     SyncUnwrittenRequests = 30,
     /// See [`TaskKind::InheritDeletion`].
     InheritDeletion = 31,
+    /// See [`TaskKind::WorkerCheck`].
+    WorkerCheck = 32,
 }
 
 /// The queue a task belongs to.
@@ -331,6 +343,7 @@ impl TaskKind {
             Self::Ledger { .. } => TaskType::Ledger,
             Self::SyncUnwrittenRequests { .. } => TaskType::SyncUnwrittenRequests,
             Self::InheritDeletion => TaskType::InheritDeletion,
+            Self::WorkerCheck { .. } => TaskType::WorkerCheck,
         }
     }
 
@@ -363,6 +376,7 @@ impl TaskType {
             | Self::Close
             | Self::DeleteExecution
             | Self::InheritDeletion
+            | Self::WorkerCheck
             | Self::ScheduleActions
             | Self::BatchStep => Category::Transfer,
             Self::UserTimer

@@ -26,6 +26,7 @@ mod call;
 mod fence;
 mod legacy_calls;
 mod legacy_tokens;
+mod namespace_waits;
 mod path;
 mod rpc;
 mod trailers;

@@ -7,7 +7,7 @@ use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{HistoryClient, MatchingClient, ReplicationClient};
 use cluster_runtime::{Overload, Random, Settings, clock::SharedClock};
-use namespaces::{Clusters, Manager, Outbox, Registry};
+use namespaces::{Clusters, Manager, Outbox, ReconnectedWorkers, Registry};
 use proto_ids::Release;
 use schema_store::visibility::VisibilityStore;
 
@@ -54,6 +54,7 @@ pub(crate) struct Host {
     pub(crate) metrics: FrontendMetrics,
     pub(crate) quota: Quota,
     pub(crate) registrations: Registrations,
+    pub(crate) reconnected_workers: ReconnectedWorkers,
     pub(crate) ids: Ids,
     pub(crate) clock: SharedClock,
 }

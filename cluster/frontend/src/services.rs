@@ -7,7 +7,7 @@ use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{Gate, HistoryClient, MatchingClient};
 use cluster_runtime::{Env, Metrics, Overload, Settings, TaskKind, Tasks};
-use namespaces::{Clusters, Manager, Outbox, Registry};
+use namespaces::{Clusters, Manager, Outbox, ReconnectedWorkers, Registry};
 use proto_services::{
     meridian::{
         audit::v1::audit_service_server::AuditService,
@@ -57,6 +57,8 @@ pub struct FrontendDeps {
     pub queue: Arc<dyn QueueStore>,
     /// Workflows.
     pub history: HistoryClient,
+    /// The workers that have called this cluster since a takeover.
+    pub reconnected_workers: ReconnectedWorkers,
     /// Task queues.
     pub matching: MatchingClient,
     /// The other clusters.
@@ -112,6 +114,7 @@ impl Frontend {
             visibility: deps.visibility,
             archives: deps.archives,
             history: deps.history,
+            reconnected_workers: deps.reconnected_workers,
             matching: deps.matching,
             history_hosts: deps.delegates.replication.clone(),
             remotes: deps.remotes,

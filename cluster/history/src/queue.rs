@@ -24,7 +24,7 @@ use std::sync::Arc;
 use cluster_rpc::{HistoryClient, MatchingClient};
 use cluster_runtime::Metrics;
 use cluster_shard::Executors;
-use namespaces::Registry;
+use namespaces::{ReconnectedWorkers, Registry};
 
 use crate::{attempts::AttemptMeters, metrics::CompletionMeters};
 
@@ -40,6 +40,8 @@ pub use self::{
 pub struct ExecutorDeps {
     /// The namespaces.
     pub registry: Registry,
+    /// The workers that have called this cluster since a takeover.
+    pub reconnected_workers: Arc<ReconnectedWorkers>,
     /// The matching service, wherever it is.
     pub matching: MatchingClient,
     /// The history service of other runs' shards.
@@ -59,14 +61,13 @@ pub struct ExecutorDeps {
 /// The executors the kernel is started with.
 pub fn executors(deps: ExecutorDeps) -> Executors {
     let deps = Arc::new(deps);
+    let attempts = Arc::new(AttemptMeters::new(&deps.metrics));
     Executors {
-        transfer: Arc::new(transfer::Transfer(
-            deps.clone(),
-            CompletionMeters::new(&deps.metrics),
-        )),
-        timer: Arc::new(timer::Timer {
-            attempts: AttemptMeters::new(&deps.metrics),
-            deps,
+        transfer: Arc::new(transfer::Transfer {
+            deps: deps.clone(),
+            completions: CompletionMeters::new(&deps.metrics),
+            attempts: attempts.clone(),
         }),
+        timer: Arc::new(timer::Timer { deps, attempts }),
     }
 }

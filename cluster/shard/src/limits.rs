@@ -175,6 +175,7 @@ impl NamespaceLimits {
             continue_as_new_min_interval: s.get_for_namespace(&MIN_INTERVAL, name),
             eager_activities: s.get_for_namespace(&EAGER, name),
             waits_for_standby: namespace.confirming_standby().is_some(),
+            checks_workers: namespace.reconnect_timeout().is_some() && level >= FormatLevel::V6,
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),
             workflow_rules: workflow_rules::of(namespace),
             deployments: namespace.deployments.clone(),

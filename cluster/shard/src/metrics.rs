@@ -192,6 +192,7 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::DeleteExecution | TaskKind::InheritDeletion => {
             named!("Transfer", "DeleteExecution")
         }
+        TaskKind::WorkerCheck { .. } => named!("Transfer", "WorkerCheck"),
         TaskKind::UserTimer { .. } => named!("Timer", "UserTimer"),
         TaskKind::ActivityTimeout { .. } => named!("Timer", "ActivityTimeout"),
         TaskKind::ActivityRetry { .. } => named!("Timer", "ActivityRetryTimer"),

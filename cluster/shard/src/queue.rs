@@ -15,6 +15,7 @@ pub(crate) mod timer;
 mod transfer;
 pub(crate) mod visibility;
 mod wait_list;
+mod worker_checks;
 pub(crate) mod workers;
 
 pub use executor::{Executor, Executors};

@@ -7,7 +7,10 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::Namespace;
 use prost::Message;
-use proto_ids::{FailoverVersion, NamespaceId, RunId, RunKey, ShardId};
+use proto_ids::{
+    FailoverVersion, NamespaceId, RunId, RunKey, ShardId,
+    mutant::{self, Mutant},
+};
 use schema_store::{StoreError, queue::QueueStore};
 
 use crate::{
@@ -79,6 +82,7 @@ impl Shard {
         let namespace = deps.registry.by_id(&key.namespace_id);
         match self.read(key, |_| ()).await {
             Ok(()) => {}
+            Err(ReadError::NotFound) if mutant::is(Mutant::EarlyDeletionForgotten) => return Ok(()),
             Err(ReadError::NotFound) => {
                 // The run may yet arrive: in a backfill, or on the stream of a third cluster.
                 let may_arrive = |n: &&Namespace| n.is_partial() || 2 < n.clusters.len();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster_membership::Role;
 use cluster_rpc::HistoryClient;
 use futures::{StreamExt, stream};
-use namespaces::{Deletion, Namespace, REFRESH_INTERVAL, Refusal};
+use namespaces::{Deletion, Namespace, REFRESH_INTERVAL, ReconnectedWorkers, Refusal};
 use proto_ids::{RunKey, ShardId, Timestamp};
 use proto_messages::{
     meridian::history::v1::DeleteWorkflowExecutionRequest,
@@ -124,6 +124,7 @@ async fn wipe(deps: &WorkerDeps, namespace: &Namespace) -> Result<bool, StoreErr
         return Ok(false);
     }
     unlist(deps, namespace).await?;
+    ReconnectedWorkers::delete(&*deps.store.record, &namespace.id).await?;
     deps.store
         .task_queue
         .task_queue_delete_all(&namespace.id)

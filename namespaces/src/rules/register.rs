@@ -86,6 +86,7 @@ pub fn register(
             topology.next_version(&namespace.active_cluster, FailoverVersion::new(0))?;
     }
     super::durability::apply(&topology.current, None, &mut namespace)?;
+    crate::reconnect_timeout::check(topology, None, &namespace)?;
     Ok(Change::of(None, namespace))
 }
 

@@ -56,6 +56,13 @@ pub(crate) fn stores_stamps(topology: &Topology) -> bool {
     own.and_then(|own| own.format_level) >= Some(FormatLevel::V3)
 }
 
+/// Returns the revision of the last change to a key of the namespace's data; 0 if it has no stamp.
+pub(crate) fn data_revision(namespace: &Namespace, data_key: &str) -> i64 {
+    let stamps = namespace.setting_stamps.as_ref();
+    let stamp = stamps.and_then(|stamps| stamps.by_key.get(&format!("{}{data_key}", key::DATA)));
+    stamp.map_or(0, |stamp| stamp.revision)
+}
+
 /// Gives a received namespace the stamps of its message. Invalid stamps are ignored, because a
 /// failover in the same message must still be applied.
 pub(crate) fn accept_stamps(

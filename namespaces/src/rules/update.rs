@@ -133,6 +133,7 @@ pub fn update(
         failover::promote(topology, &mut after, stamp)?;
     }
     super::durability::apply(&topology.current, Some(before), &mut after)?;
+    crate::reconnect_timeout::check(topology, Some(before), &after)?;
     if let Some(hold) = wanted.replication.handover
         && !fails_over
         && hold != after.handover

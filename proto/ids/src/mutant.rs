@@ -96,6 +96,12 @@ mutants! {
     UndeliveredStartKept = "undelivered-start-kept",
     /// Heartbeat timeouts count the time in which a synchronous namespace accepted no heartbeat.
     OutageTimesOutHeartbeats = "outage-times-out-heartbeats",
+    /// An attempt keeps waiting for a worker that did not reconnect after a takeover.
+    LostWorkerAwaited = "lost-worker-awaited",
+    /// Frontends do not record the workers that reconnect after a takeover.
+    ReconnectedWorkerIgnored = "reconnected-worker-ignored",
+    /// A deletion that arrives before its run leaves no tombstone.
+    EarlyDeletionForgotten = "early-deletion-forgotten",
     /// A response that needs no confirmation is sent without a check of the standby's version.
     DeposedClusterResponds = "deposed-cluster-responds",
     /// A standby takes over although the register does not say that it is in sync.

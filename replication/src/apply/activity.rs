@@ -193,6 +193,7 @@ fn in_flight(a: &SyncActivityTaskAttributes) -> ActivityInfo {
         } else {
             Timestamp::ZERO
         },
+        identity: a.started_identity.clone(),
         last_heartbeat_time: at(a.last_heartbeat_time.as_ref()),
         heartbeat_details: a.details.clone(),
         last_failure: a.last_failure.clone(),

@@ -414,6 +414,7 @@ fn activity_attributes(run: &MutableState, activity: &ActivityInfo) -> SyncActiv
             request_ids: activity.request_ids.as_deref().cloned(),
         }),
         last_deployment_version: activity.last_deployment_version.as_deref().cloned(),
+        started_identity: activity.identity.clone(),
         ..SyncActivityTaskAttributes::default()
     }
 }

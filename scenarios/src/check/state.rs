@@ -72,11 +72,6 @@ impl ClusterState {
             if let Some(transient) = task.filter(|task| 1 < task.attempt) {
                 *transient = Default::default();
             }
-            // Replication has no field for the worker of an attempt that is still running.
-            let activities = workflow.pending_activities.iter_mut();
-            for started in activities.filter(|activity| activity.last_started_time.is_some()) {
-                started.last_worker_identity.clear();
-            }
         }
         for operation in self.operations.values_mut() {
             operation.long_poll_token.clear();
@@ -91,9 +86,6 @@ impl ClusterState {
                 // As for workflows.
                 info.state_transition_count = 0;
                 info.state_size_bytes = 0;
-                if info.last_started_time.is_some() && info.close_time.is_none() {
-                    info.last_worker_identity.clear();
-                }
             }
         }
     }

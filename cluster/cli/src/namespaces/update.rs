@@ -1,5 +1,5 @@
-//! `meridian namespace update`: the clusters of a namespace, and its durability. It is an ordinary `UpdateNamespace`, so a Temporal
-//! Server understands it, too.
+//! `meridian namespace update`: the clusters of a namespace, and its settings for failovers. It is an
+//! ordinary `UpdateNamespace`, so a Temporal Server understands it, too.
 
 use std::process::ExitCode;
 
@@ -11,7 +11,7 @@ use proto_messages::temporal::api::{
     workflowservice::v1::UpdateNamespaceRequest,
 };
 
-use super::durability::DurabilityArgs;
+use super::{durability::DurabilityArgs, reconnect_timeout::ReconnectTimeoutArgs};
 use crate::GlobalArgs;
 
 /// The changes to a namespace.
@@ -22,11 +22,14 @@ pub struct UpdateArgs {
     pub namespace: Flag,
     /// Complete, comma-separated list of the namespace's clusters. Listing several clusters
     /// promotes a local namespace to a global one, which cannot be undone.
-    #[arg(long, value_delimiter = ',', required_unless_present = "durability")]
+    #[arg(long, value_delimiter = ',', required_unless_present_any = ["durability", "worker_reconnect_timeout"])]
     pub clusters: Vec<String>,
     /// When its writes are acknowledged.
     #[command(flatten)]
     pub durability: DurabilityArgs,
+    /// How long workers have to reconnect after a takeover.
+    #[command(flatten)]
+    pub reconnect_timeout: ReconnectTimeoutArgs,
     /// Where and how. Name a frontend of the cluster where it is active.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -35,10 +38,12 @@ pub struct UpdateArgs {
 pub(super) async fn run(mut args: UpdateArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
+    let mut data = args.durability.data()?;
+    data.extend(args.reconnect_timeout.data(&server).await?);
     let request = UpdateNamespaceRequest {
         namespace: args.namespace.to_string(),
         update_info: Some(UpdateNamespaceInfo {
-            data: args.durability.data()?,
+            data,
             ..Default::default()
         }),
         promote_namespace: args.clusters.len() > 1,

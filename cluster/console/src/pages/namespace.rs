@@ -169,21 +169,20 @@ fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
         ),
         None => format!("Changes that {} has not stored", replica.cluster),
     };
-    let version = namespace.failover_version;
+    let mut settings = format!("Failover version {}", namespace.failover_version);
+    if let Some(phase) = &namespace.sync_phase {
+        settings += &format!("; synchronous, {phase}");
+    }
+    if let Some(timeout) = &namespace.worker_reconnect_timeout {
+        settings += &format!("; worker reconnect timeout {timeout}");
+    }
     let verified = replica
         .verification
         .filter(|result| result.verified_time.is_some());
     let verified =
         verified.map(|result| format!("As of {} ago", format::wire_span(result.age.as_ref())));
     widgets::figures([
-        (
-            "Active cluster",
-            html! { (namespace.active) },
-            match &namespace.sync_phase {
-                Some(phase) => format!("Failover version {version}; synchronous, {phase}"),
-                None => format!("Failover version {version}"),
-            },
-        ),
+        ("Active cluster", html! { (namespace.active) }, settings),
         (
             "Readiness",
             replica.badge(),

@@ -18,6 +18,7 @@ mod state;
 mod sync;
 mod tasks;
 mod timeout;
+mod worker_check;
 
 use proto_ids::EventId;
 use proto_messages::temporal::api::enums::v1::{EventType, WorkflowTaskFailedCause as Cause};
@@ -42,6 +43,7 @@ pub use self::{
     state::{Activities, ActivityInfo, Armed, Pause},
     sync::ClaimActivity,
     timeout::FireTimeoutsAfterOutage,
+    worker_check::TimeOutLostAttempt,
 };
 use super::Component;
 use crate::{Delta, MutableState, command::command, item::ItemId, task::TaskType};
@@ -83,6 +85,7 @@ pub(super) const COMPONENT: Component = Component {
         TaskType::ActivityRetry,
         TaskType::ActivityTimeout,
         TaskType::SyncActivity,
+        TaskType::WorkerCheck,
     ],
     fire: timeout::fire,
     is_pending: tasks::is_pending,

@@ -6,8 +6,11 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_membership::Role;
 use cluster_rpc::status;
-use namespaces::{HostView, Namespace, WriteRight};
-use proto_ids::{ClusterName, FormatLevel};
+use namespaces::{HostView, Namespace, ReconnectWindow, WriteRight};
+use proto_ids::{
+    ClusterName, FormatLevel,
+    mutant::{self, Mutant},
+};
 use proto_messages::temporal::api::{
     enums::v1::NamespaceState,
     errordetails::v1::{NamespaceNotActiveFailure, NamespaceUnavailableFailure},
@@ -22,11 +25,7 @@ use super::{
     rpc::{Ended, ErasedAnswer, ErasedCall, priority_of},
 };
 use crate::{
-    failover_hooks::polled_queue,
-    frontend::Host,
-    limits,
-    quota::Permit,
-    redirect::{self, RedirectionHeaders},
+    failover_hooks::polled_queue, frontend::Host, limits, quota::Permit, redirect, refusal,
 };
 
 /// Kept back from the caller's deadline, so that a refusal still reaches it.
@@ -49,9 +48,6 @@ const REACH_FOR: Duration = Duration::from_secs(10);
 /// Pause between two attempts to reach it.
 const REACH_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a poll of another cluster's worker is kept when the namespace is active there again, which that cluster's
-/// frontend has not heard yet. Temporal Server keeps it for a minute, and no worker takes the namespace's tasks meanwhile.
-const STRAY_FOR: Duration = Duration::from_secs(1);
 /// How long a stopping process keeps a call that waits for a worker.
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
@@ -119,6 +115,9 @@ impl Host {
             namespace = self.newest(namespace);
             let active = redirect::elsewhere(&namespace, &current).cloned();
             let target = named_active.take().or(active).filter(|_| may_forward);
+            if let Some(window) = namespace.reconnect_window(&current) {
+                Box::pin(self.record_worker(&namespace, window, rpc)).await?;
+            }
             let call = self.call(incoming, row, namespace.clone());
             let ended = match (&target, self.standby_to_check(&namespace)) {
                 (Some(cluster), _) => {
@@ -167,6 +166,22 @@ impl Host {
                 }
             }
         }
+    }
+
+    /// Stores that the caller has reconnected after a takeover, if it is a worker. The call fails if
+    /// that fails: a poll that continued could outlast the window, and its worker would count as lost.
+    async fn record_worker(
+        &self,
+        namespace: &Namespace,
+        window: ReconnectWindow,
+        rpc: &dyn ErasedCall,
+    ) -> Result<(), Status> {
+        let identity = rpc.worker_identity();
+        if identity.is_empty() || mutant::is(Mutant::ReconnectedWorkerIgnored) {
+            return Ok(());
+        }
+        let added = self.reconnected_workers.add(namespace, window, identity);
+        added.await.map_err(refusal::of_store)
     }
 
     /// Reports the poll of a worker that is connected to this cluster, for preflight checks.
@@ -366,64 +381,6 @@ impl Host {
                 "Cluster {cluster} did not respond and is no longer active. Please try again."
             )))),
         }
-    }
-
-    /// Returns when a long poll has to end here, since its namespace moved, or was away when it came.
-    async fn out_of_place(&self, call: &Call) {
-        let is_away = redirect::elsewhere(&call.namespace, &self.clusters.current_name()).is_some();
-        let is_stray = is_away && RedirectionHeaders::read(&call.headers).came_over;
-        tokio::select! {
-            biased;
-            () = self.moved(&call.namespace) => {}
-            () = tokio::time::sleep(STRAY_FOR), if is_stray => {}
-        }
-    }
-
-    /// Returns when the namespace is active in another cluster than the given record says.
-    async fn moved(&self, namespace: &Namespace) {
-        let mut changes = self.registry.watch();
-        loop {
-            let now = self.registry.by_id(&namespace.id);
-            if now.is_some_and(|n| n.active_cluster != namespace.active_cluster) {
-                return;
-            }
-            if changes.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
-    }
-
-    /// Waits until the namespace is no longer handed over.
-    async fn wait_for_handover(&self, namespace: &Namespace, until: Instant) -> Result<(), Status> {
-        let mut changes = self.registry.watch();
-        loop {
-            let is_in_handover = self
-                .registry
-                .by_id(&namespace.id)
-                .is_some_and(|n| n.handover);
-            if !is_in_handover {
-                return Ok(());
-            }
-            match tokio::time::timeout_at(until, changes.changed()).await {
-                Ok(Ok(())) => {}
-                _ if namespace.is_held_since_restore() => {
-                    let why = "Writes are paused because the cluster's database went back in \
-                               time; see `meridian replication status`. Please try again later.";
-                    return Err(status::namespace_unavailable_because(
-                        namespace.name.as_str(),
-                        why,
-                    ));
-                }
-                _ => return Err(status::namespace_unavailable(namespace.name.as_str())),
-            }
-        }
-    }
-
-    /// Waits for a change of any namespace, at most this long.
-    async fn wait_for_change(&self, at_most: Duration) {
-        let mut changes = self.registry.watch();
-        // No change is fine: the caller looks again.
-        let _ = timeout(at_most, changes.changed()).await;
     }
 
     fn retry_at(

@@ -94,6 +94,11 @@ pub(crate) trait Serve: Rpc {
         ""
     }
 
+    /// The identity of the worker that sends it; empty if it is not a worker's call.
+    fn worker_identity(&self) -> &str {
+        ""
+    }
+
     /// Which responses to this request are checked with the standby of a synchronous namespace.
     fn fence(&self) -> Fence {
         Self::ROW.fence
@@ -128,6 +133,9 @@ pub(crate) trait ErasedCall: Send + Sync {
 
     /// The pending activity that it names by its id.
     fn activity_id(&self) -> &str;
+
+    /// See [`Serve::worker_identity`].
+    fn worker_identity(&self) -> &str;
 
     /// See [`Serve::fence`].
     fn fence(&self) -> Fence;
@@ -237,6 +245,10 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
 
     fn activity_id(&self) -> &str {
         self.0.activity_id()
+    }
+
+    fn worker_identity(&self) -> &str {
+        self.0.worker_identity()
     }
 
     fn fence(&self) -> Fence {

@@ -32,10 +32,11 @@ use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate}
 const PAGE: i32 = 100;
 
 /// The keys of a namespace's data that only cluster admins may set.
-const ADMIN_KEYS: [&str; 3] = [
+const ADMIN_KEYS: [&str; 4] = [
     REPLICATION_PAUSE_KEY,
     DURABILITY_KEY,
     namespaces::AUTOMATIC_FAILOVER_KEY,
+    namespaces::RECONNECT_TIMEOUT_KEY,
 ];
 
 impl ServeHere for RegisterNamespaceRequest {

@@ -30,6 +30,10 @@ use crate::{
 };
 
 impl Serve for PollNexusTaskQueueRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     #[expect(deprecated, reason = "older SDKs still send it")]
     async fn serve(
         mut self,

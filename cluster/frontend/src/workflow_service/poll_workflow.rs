@@ -21,6 +21,10 @@ use crate::{
 };
 
 impl Serve for PollWorkflowTaskQueueRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     // Of combinators, so that a poll which waits has no room for the request that it was.
     fn serve(
         self,

@@ -26,6 +26,10 @@ use crate::{
 const CUT_TEXT: usize = 2_048;
 
 impl Serve for RecordActivityTaskHeartbeatRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     async fn serve(
         self,
         host: &Host,
@@ -52,6 +56,10 @@ impl Serve for RecordActivityTaskHeartbeatRequest {
 }
 
 impl Serve for RespondActivityTaskCompletedRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     async fn serve(
         self,
         host: &Host,
@@ -76,6 +84,10 @@ impl Serve for RespondActivityTaskCompletedRequest {
 }
 
 impl Serve for RespondActivityTaskFailedRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     async fn serve(
         self,
         host: &Host,
@@ -123,6 +135,10 @@ pub(super) async fn failed(
 }
 
 impl Serve for RespondActivityTaskCanceledRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     async fn serve(
         self,
         host: &Host,

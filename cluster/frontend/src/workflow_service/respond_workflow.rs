@@ -21,6 +21,10 @@ use crate::{
 };
 
 impl Serve for RespondWorkflowTaskCompletedRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     async fn serve(
         mut self,
         host: &Host,

@@ -17,6 +17,10 @@ use crate::{
 };
 
 impl Serve for RecordWorkerHeartbeatRequest {
+    fn worker_identity(&self) -> &str {
+        &self.identity
+    }
+
     async fn serve(
         self,
         host: &Host,

@@ -27,7 +27,7 @@ pub struct Timer {
     /// What executors depend on.
     pub deps: Arc<ExecutorDeps>,
     /// Metrics of activities.
-    pub attempts: AttemptMeters,
+    pub attempts: Arc<AttemptMeters>,
 }
 
 impl Timer {

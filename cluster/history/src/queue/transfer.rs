@@ -8,6 +8,7 @@ pub mod delete;
 mod schedule;
 mod signal_external;
 mod start_child;
+mod worker_check;
 mod workflow_task;
 
 pub use close::Closed;
@@ -27,10 +28,17 @@ use super::{
     outcome::{LATER, after_call},
     standby::{verify, verify_child, verify_close},
 };
-use crate::{events, metrics::CompletionMeters};
+use crate::{attempts::AttemptMeters, events, metrics::CompletionMeters};
 
 /// Executes transfer tasks.
-pub struct Transfer(pub Arc<ExecutorDeps>, pub CompletionMeters);
+pub struct Transfer {
+    /// What executors depend on.
+    pub deps: Arc<ExecutorDeps>,
+    /// Metrics of closed runs.
+    pub completions: CompletionMeters,
+    /// Metrics of activities.
+    pub attempts: Arc<AttemptMeters>,
+}
 
 #[async_impl]
 impl Executor for Transfer {
@@ -38,17 +46,33 @@ impl Executor for Transfer {
         // Rare tasks are boxed, here and in `act`: this future is allocated and copied for every task.
         let outcome = match (&task.task.kind, mode) {
             (TaskKind::DeleteExecution, _) => {
-                Box::pin(delete::requested(&self.0, shard, task, mode)).await
+                Box::pin(delete::requested(&self.deps, shard, task, mode)).await
             }
             (TaskKind::InheritDeletion, _) => {
-                Box::pin(delete::inherited(&self.0, shard, task, mode)).await
+                Box::pin(delete::inherited(&self.deps, shard, task, mode)).await
+            }
+            (
+                &TaskKind::WorkerCheck {
+                    scheduled_event_id, ..
+                },
+                _,
+            ) => {
+                Box::pin(worker_check::execute(
+                    &self.deps,
+                    &self.attempts,
+                    shard,
+                    task,
+                    scheduled_event_id,
+                    mode,
+                ))
+                .await
             }
             (TaskKind::Close, ExecutionMode::Standby) => {
                 Box::pin(self.verify_close(shard, task)).await
             }
             (TaskKind::StartChild { initiated_event_id }, ExecutionMode::Standby) => {
                 Box::pin(verify_child(
-                    &self.0.history,
+                    &self.deps.history,
                     shard,
                     task,
                     *initiated_event_id,
@@ -60,7 +84,7 @@ impl Executor for Transfer {
         };
         if let (TaskKind::Close, Outcome::Done) = (&task.task.kind, &outcome) {
             return self
-                .0
+                .deps
                 .archiver
                 .enqueue(shard, &task.run, Trigger::Closed)
                 .await
@@ -73,14 +97,14 @@ impl Executor for Transfer {
 impl Transfer {
     async fn verify_close(&self, shard: &Shard, task: &QueuedTask) -> Outcome {
         match close::look(shard, &task.run).await {
-            Ok(Some(closed)) => verify_close(&self.0.history, &closed).await,
+            Ok(Some(closed)) => verify_close(&self.deps.history, &closed).await,
             Ok(None) => Outcome::Done,
             Err(outcome) => outcome,
         }
     }
 
     async fn act(&self, shard: &Shard, task: &QueuedTask) -> Outcome {
-        let deps = &*self.0;
+        let deps = &*self.deps;
         match task.task.kind {
             TaskKind::WorkflowTask { .. } => workflow_task::dispatch(deps, shard, task).await,
             TaskKind::Activity {
@@ -113,7 +137,7 @@ impl Transfer {
             TaskKind::BatchStep { event_id } => {
                 Box::pin(batch::act(deps, shard, task, event_id)).await
             }
-            TaskKind::Close => close::execute(deps, &self.1, shard, &task.run).await,
+            TaskKind::Close => close::execute(deps, &self.completions, shard, &task.run).await,
             ref kind => Outcome::PermanentFailure(format!("not a transfer task: {kind:?}")),
         }
     }

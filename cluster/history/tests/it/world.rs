@@ -275,6 +275,10 @@ impl World {
             matching: matching.clone(),
             history: history.clone(),
             scheduled_starts: ScheduledStarts::new(settings.clone(), clock.clone()),
+            reconnected_workers: Arc::new(namespaces::ReconnectedWorkers::new(
+                store.store().record,
+                clock.clone(),
+            )),
             batches: Batches::new(store.store().visibility, settings.clone(), clock.clone()),
             outbound: Outbound::new(OutboundDeps {
                 channels: Channels::new(

@@ -21,6 +21,7 @@ use cluster_rpc::{
 };
 use cluster_runtime::task::Tasks;
 use cluster_shard::{Shards, ShardsDeps, ShardsOptions};
+use namespaces::ReconnectedWorkers;
 use proto_services::{
     meridian::{
         audit::v1::audit_service_server::AuditServiceServer,
@@ -234,6 +235,10 @@ fn history(
     clients.replication.set_local_sampler(host.clone());
     let executors = cluster_history::executors(ExecutorDeps {
         registry: context.registry.clone(),
+        reconnected_workers: Arc::new(ReconnectedWorkers::new(
+            context.store.record.clone(),
+            context.env.clock.clone(),
+        )),
         matching: clients.matching.clone(),
         history: clients.history.clone(),
         scheduled_starts: ScheduledStarts::new(context.settings.clone(), context.env.clock.clone()),
@@ -409,6 +414,10 @@ fn frontend(
         visibility: context.store.visibility.clone(),
         queue: context.store.queue.clone(),
         history: clients.history.clone(),
+        reconnected_workers: ReconnectedWorkers::new(
+            context.store.record.clone(),
+            context.env.clock.clone(),
+        ),
         matching: clients.matching.clone(),
         remotes: RemoteFrontends::new(
             context.remote_channels.clone(),

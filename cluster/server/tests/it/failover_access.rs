@@ -139,3 +139,29 @@ async fn a_pause_needs_a_cluster_admin_and_is_reported() {
     assert!(report.contains(&expected), "{report}");
     stop([west, east]).await;
 }
+
+#[tokio::test]
+async fn a_worker_reconnect_timeout_needs_a_cluster_admin() {
+    let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let (west, east) = pair(|_| {}).await;
+    let east = east
+        .restart(|config| config.authorization = Some(options(&issuer, folder.path())))
+        .await;
+    let request = UpdateNamespaceRequest {
+        namespace: "orders".into(),
+        update_info: Some(UpdateNamespaceInfo {
+            data: [(namespaces::RECONNECT_TIMEOUT_KEY.into(), "off".into())].into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    for (role, expected) in [
+        ("orders:admin", Err(Code::PermissionDenied)),
+        ("temporal-system:admin", Ok(())),
+    ] {
+        let request = by(&issuer.with(&[role]), request.clone());
+        let updated = east.workflows().update_namespace(request).await;
+        assert_eq!(updated.map(drop).map_err(|e| e.code()), expected, "{role}");
+    }
+    stop([west, east]).await;
+}

@@ -1,5 +1,7 @@
-//! Reacts to a namespace's failover, handover or change of durability on all owned shards.
+//! Reacts to a namespace's failover, handover or change of durability or reconnect timeout on all
+//! owned shards.
 
+use namespaces::ReconnectTimeout;
 use proto_ids::{FailoverVersion, NamespaceId, maps::HashMap};
 
 use super::Shards;
@@ -50,12 +52,30 @@ impl Shards {
         }
     }
 
+    /// Starts the scans for the reconnect timeouts that differ from `known`, and updates it. A shard
+    /// that is acquired later starts its own.
+    fn follow_reconnect_timeouts(&self, known: &mut HashMap<NamespaceId, ReconnectTimeout>) {
+        let before = std::mem::take(known);
+        for namespace in self.0.host.deps.registry.all() {
+            let Some(timeout) = namespace.reconnect_timeout() else {
+                continue;
+            };
+            if before.get(&namespace.id) != Some(&timeout) {
+                for shard in self.owned() {
+                    shard.start_worker_check_backfill(&namespace);
+                }
+            }
+            known.insert(namespace.id.clone(), timeout);
+        }
+    }
+
     /// Wakes waiting tasks of namespaces that may have become active or standby here, or asynchronous.
     pub(super) async fn follow_namespaces(self) {
         let registry = self.0.host.deps.registry.clone();
         let mut changed = registry.watch_paced();
         let mut known: HashMap<NamespaceId, (FailoverVersion, bool)> = HashMap::default();
         let mut known_standbys = HashMap::default();
+        let mut known_timeouts = HashMap::default();
         loop {
             let synchronous = registry.synchronous();
             let standbys =
@@ -72,6 +92,7 @@ impl Shards {
                 });
             }
             self.time_out_predecessors(&known, &now);
+            self.follow_reconnect_timeouts(&mut known_timeouts);
             (known, known_standbys) = (now, standbys);
             changed.changed().await;
         }

@@ -34,6 +34,9 @@ impl Shard {
             async move { shard.recover_now(&stored, first).await }
         });
         self.start_attribute_backfill();
+        for namespace in self.0.host.deps.registry.all() {
+            self.start_worker_check_backfill(&namespace);
+        }
     }
 
     async fn recover_now(&self, stored: &AckLevels, first: TaskId) {

@@ -101,8 +101,9 @@ fn task(queued: &QueuedTask) -> stored::Task {
         fire_at: queued.task.fire_at.map(Timestamp::nanos),
         ..stored::Task::default()
     };
-    if let TaskKind::Activity { stamp, .. } | TaskKind::ActivityRetry { stamp, .. } =
-        queued.task.kind
+    if let TaskKind::Activity { stamp, .. }
+    | TaskKind::ActivityRetry { stamp, .. }
+    | TaskKind::WorkerCheck { stamp, .. } = queued.task.kind
     {
         stored.stamp = stamp;
     }
@@ -171,6 +172,11 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
         TaskKind::ReplicateDelete => (20, none, 0),
         TaskKind::SyncUnwrittenRequests { last_event_id } => (30, *last_event_id, 0),
         TaskKind::InheritDeletion => (31, none, 0),
+        TaskKind::WorkerCheck {
+            scheduled_event_id,
+            attempt,
+            ..
+        } => (32, *scheduled_event_id, i64::from(*attempt)),
         TaskKind::ScheduleWake { event_id } => (21, *event_id, 0),
         TaskKind::ScheduleActions { event_id } => (22, *event_id, 0),
         TaskKind::BatchStep { event_id } => (23, *event_id, 0),
@@ -301,6 +307,11 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
             last_event_id: event,
         },
         31 => TaskKind::InheritDeletion,
+        32 => TaskKind::WorkerCheck {
+            scheduled_event_id: event,
+            attempt,
+            stamp: t.stamp,
+        },
         other => return Err(RecordError::Unknown("task kind", other.to_string())),
     })
 }

@@ -49,8 +49,14 @@ pub(crate) fn begin_attempt(
     activity.request_id = request_id;
     activity.identity = identity;
     let armed = activity.arm();
+    let worker_check = activity.worker_check();
     if let Some((at, kind)) = armed {
         decision.add_task(Some(at), kind);
+    }
+    if decision.ctx.limits.checks_workers
+        && let Some(kind) = worker_check
+    {
+        decision.add_task(None, kind);
     }
     changed(decision, id);
     Ok(())

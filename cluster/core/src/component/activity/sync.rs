@@ -35,13 +35,13 @@ impl Decide for ClaimActivity {
 impl MutableState {
     /// Takes over the in-flight state of an activity from another cluster. `None` when it is older than what is known here,
     /// or the activity is gone: nothing changed.
-    pub fn sync_activity(&mut self, incoming: ActivityInfo, _policy: &Limits) -> Option<Applied> {
+    pub fn sync_activity(&mut self, incoming: ActivityInfo, limits: &Limits) -> Option<Applied> {
         self.checked("an activity of another cluster", |ms| {
-            ms.take_activity(incoming)
+            ms.take_activity(incoming, limits)
         })
     }
 
-    fn take_activity(&mut self, incoming: ActivityInfo) -> Option<Applied> {
+    fn take_activity(&mut self, incoming: ActivityInfo, limits: &Limits) -> Option<Applied> {
         let id = incoming.scheduled_event_id;
         if age(&incoming) <= age(self.activities.get(&id)?) {
             return None;
@@ -51,6 +51,7 @@ impl MutableState {
         self.break_transitions(&applied.delta.items);
         let is_closed = !self.is_running();
         let local = self.activities.0.get_mut(&id)?;
+        let earlier_check = local.worker_check();
         // Both sides of a forced failover count on from the same attempt: by the other writer it is another one.
         let is_other = !local.is_attempt(incoming.attempt, incoming.stamp)
             || incoming.version != local.version;
@@ -106,6 +107,12 @@ impl MutableState {
         };
         if is_other && let Some((at, kind)) = local.dispatch() {
             add_task(at, kind);
+        }
+        if limits.checks_workers
+            && let Some(kind) = local.worker_check()
+            && earlier_check.as_ref() != Some(&kind)
+        {
+            add_task(None, kind);
         }
         if pause_changed {
             add_task(None, TaskKind::Visibility);

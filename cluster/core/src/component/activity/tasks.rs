@@ -38,6 +38,9 @@ pub(super) fn is_pending(ms: &MutableState, kind: &TaskKind) -> bool {
             (*timeout == Timeout::ScheduleToClose || a.attempt == *attempt)
                 && a.deadline(*timeout).is_some()
         }),
+        TaskKind::WorkerCheck {
+            scheduled_event_id, ..
+        } => pending(scheduled_event_id).is_some_and(|a| a.worker_check().as_ref() == Some(kind)),
         TaskKind::SyncActivity { scheduled_event_id } => pending(scheduled_event_id).is_some(),
         _ => false,
     }
@@ -50,6 +53,11 @@ pub(super) fn pending_tasks(ms: &MutableState, pending: &mut PendingTasks<'_>) {
                 pending.add(activity.version, at, kind);
             }
             activity.pending_timeouts(pending);
+            if pending.limits.checks_workers
+                && let Some(kind) = activity.worker_check()
+            {
+                pending.add(activity.version, None, kind);
+            }
         }
     }
 }

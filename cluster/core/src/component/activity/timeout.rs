@@ -128,7 +128,8 @@ fn fire_timeouts(
     due.sort_unstable();
     let mut ended = false;
     for (_, id, timeout) in due {
-        ended |= timed_out(decision, id, timeout)?;
+        let failure = timeout_failure(timeout_type(timeout));
+        ended |= time_out_with(decision, id, timeout, failure)?;
     }
     if ended {
         decision.schedule_workflow_task()
@@ -141,8 +142,12 @@ fn fire_timeouts(
 const NO_TIME_LEFT: &str = "Not enough time to schedule next retry before activity ScheduleToClose timeout, giving up retrying";
 
 /// Retries the activity, or writes that it timed out and returns true.
-fn timed_out(decision: &mut Decision<'_>, id: EventId, timeout: Timeout) -> Result<bool, Refusal> {
-    let mut failure = timeout_failure(timeout_type(timeout));
+pub(super) fn time_out_with(
+    decision: &mut Decision<'_>,
+    id: EventId,
+    timeout: Timeout,
+    mut failure: Failure,
+) -> Result<bool, Refusal> {
     let retry_state = match attempt::retry(decision, id, Some(&failure), None) {
         Ok(()) => return Ok(false),
         Err(state) => state,
@@ -184,7 +189,7 @@ fn timeout_type(timeout: Timeout) -> TimeoutType {
     }
 }
 
-fn timeout_failure(kind: TimeoutType) -> Failure {
+pub(super) fn timeout_failure(kind: TimeoutType) -> Failure {
     Failure {
         message: format!("activity {} timeout", timeout_name(kind)),
         source: "Server".to_owned(),

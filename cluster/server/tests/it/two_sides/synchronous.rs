@@ -1,6 +1,7 @@
 //! Synchronous namespaces: what callers see while the standby confirms, and while it does not.
 
 mod fence;
+mod lost_workers;
 mod running;
 
 use namespaces::{DURABILITY_KEY, SYNC_PHASE_KEY};

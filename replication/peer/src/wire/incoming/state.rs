@@ -270,6 +270,7 @@ fn activity_attributes(
         start_version: activity.start_version,
         changes: Some(changes_of(activity)),
         last_deployment_version: activity.last_deployment_version.clone(),
+        started_identity: activity.started_identity.clone(),
         ..SyncActivityTaskAttributes::default()
     }
 }

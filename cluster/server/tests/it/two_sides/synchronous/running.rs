@@ -24,12 +24,12 @@ use crate::{
     },
 };
 
-type ActivityTask = api::PollActivityTaskQueueResponse;
+pub(super) type ActivityTask = api::PollActivityTaskQueueResponse;
 
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(20);
-const UNLIMITED: i32 = 0;
+pub(super) const UNLIMITED: i32 = 0;
 
-fn payment(maximum_attempts: i32) -> ScheduleActivityTaskCommandAttributes {
+pub(super) fn payment(maximum_attempts: i32) -> ScheduleActivityTaskCommandAttributes {
     ScheduleActivityTaskCommandAttributes {
         activity_id: "pay".into(),
         activity_type: Some(ActivityType { name: "pay".into() }),
@@ -45,7 +45,7 @@ fn payment(maximum_attempts: i32) -> ScheduleActivityTaskCommandAttributes {
 }
 
 /// Completes the workflow task with this activity, and returns the eager tasks.
-async fn complete_with(
+pub(super) async fn complete_with(
     cluster: &Cluster,
     task: &WorkflowTask,
     activity: ScheduleActivityTaskCommandAttributes,
@@ -87,7 +87,7 @@ async fn poll(cluster: &Cluster) -> Option<ActivityTask> {
     Some(polled.await.ok()?.into_inner()).filter(|task| !task.task_token.is_empty())
 }
 
-async fn heartbeat(cluster: &Cluster, task: &ActivityTask) -> Result<(), Status> {
+pub(super) async fn heartbeat(cluster: &Cluster, task: &ActivityTask) -> Result<(), Status> {
     let request = api::RecordActivityTaskHeartbeatRequest {
         namespace: "orders".into(),
         task_token: task.task_token.clone(),
@@ -101,13 +101,13 @@ async fn heartbeat(cluster: &Cluster, task: &ActivityTask) -> Result<(), Status>
 }
 
 /// Cuts the link once east is known to have every acknowledged write.
-async fn cut_in_sync(west: &Cluster, east: &Cluster) {
+pub(super) async fn cut_in_sync(west: &Cluster, east: &Cluster) {
     until("east is in sync", async || !east.claim().await.is_empty()).await;
     cut(west, east).await;
     west.allow(east, false, false).await;
 }
 
-async fn take_over(east: &Cluster) {
+pub(super) async fn take_over(east: &Cluster) {
     expect(east, 0, "namespace failover --to east").await;
 }
 
