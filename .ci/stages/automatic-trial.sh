@@ -4,5 +4,6 @@ needs postgres optimised python etcd haproxy
 
 run() {
   MERIDIAN_BIN=$OPTIMISED_BIN "$PYTHON" scenarios/trial/run.py --automatic
+  MERIDIAN_BIN=$OPTIMISED_BIN "$PYTHON" scenarios/trial/run.py --fault auto-destroy --lose-workers
   MERIDIAN_BIN=$OPTIMISED_BIN "$PYTHON" scenarios/trial/restored_witness.py
 }

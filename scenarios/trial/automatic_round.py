@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from dataclasses import dataclass
 
 from automatic_faults import Automatic
 from deployment import Deployment
@@ -11,20 +12,31 @@ from temporalio.client import Client
 from waiting_workflows import WaitingWorkflows
 from waits import LONG_HEARTBEAT_TIMEOUT_SECONDS, Release, list_waits
 
-from scenarios.upgrade.servers import until
+from scenarios.upgrade.servers import NAMESPACE, until
 
 # Some faults take effect shortly after `inject` has returned.
 RELEASE_DELAY_SECONDS = 2
+
+
+@dataclass(frozen=True)
+class Timeouts:
+    """The timeouts that limit the time in which a worker must return after a takeover, in seconds."""
+
+    heartbeat: float
+    # The namespace's worker reconnect timeout. If it is set, a worker dies with the active cluster.
+    reconnect: float | None
 
 
 class AutomaticRound(SynchronousRound):
     fault: Automatic
 
     def __init__(
-        self, deployment: Deployment, client: Client, number: int, fault: str, kind: type[Automatic], hang_seconds: float, heartbeat_timeout: float
+        self, deployment: Deployment, client: Client, number: int, fault: str, kind: type[Automatic], hang_seconds: float, timeouts: Timeouts
     ) -> None:
         super().__init__(deployment, client, number, fault, kind, hang_seconds)
-        waits = list_waits(moves_namespace=kind.moves_namespace, short_heartbeat_timeout=heartbeat_timeout)
+        self.timeouts = timeouts
+        self.loses_workers = kind.moves_namespace and timeouts.reconnect is not None
+        waits = list_waits(moves_namespace=kind.moves_namespace, loses_workers=self.loses_workers, short_heartbeat_timeout=timeouts.heartbeat)
         self.waiting = WaitingWorkflows(deployment, client, self.name, waits, hang_seconds)
         # Unix times, like those of events. The servers share this machine's clock.
         self.injected = 0.0
@@ -40,12 +52,17 @@ class AutomaticRound(SynchronousRound):
 
     async def _start_workflows(self) -> None:
         await asyncio.gather(super()._start_workflows(), self.waiting.start_held())
+        if self.timeouts.reconnect is not None:
+            # In the first round, this also checks the attempts that were running before the setting.
+            await self.deployment.active.cli(f"namespace update -n {NAMESPACE} --worker-reconnect-timeout {self.timeouts.reconnect}")
         self._progress("starting the loops")
         await self.waiting.start_loops()
 
     async def _inject(self) -> None:
         self.injected = time.time()
         await super()._inject()
+        if self.loses_workers:
+            self.waiting.lose_regional_worker()
         asyncio.get_running_loop().call_later(RELEASE_DELAY_SECONDS, self.waiting.release, Release.OUTAGE)
 
     async def _continue_workflows(self) -> None:

@@ -21,7 +21,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
 from automatic_faults import AUTOMATIC_FAULTS, Automatic, LostStandby
-from automatic_round import AutomaticRound
+from automatic_round import AutomaticRound, Timeouts
 from checker import Violation
 from deployment import PORT_COUNT, ROOT, deploy
 from faults import FAULTS, Fault
@@ -42,6 +42,8 @@ WRITE_PAUSE_TARGET_SECONDS = 5
 # The short heartbeat timeout limits the time in which a worker must reconnect after a takeover.
 ENFORCED_HEARTBEAT_TIMEOUT_SECONDS = 5
 HEARTBEAT_TIMEOUT_SECONDS = 12
+ENFORCED_RECONNECT_TIMEOUT_SECONDS = 3
+RECONNECT_TIMEOUT_SECONDS = 12
 
 
 @dataclass
@@ -63,6 +65,7 @@ def parse_arguments() -> argparse.Namespace:
     faults.add_argument("--fault", choices=ALL_FAULTS, nargs="+", action="extend", help="the faults, in order (default: all manual ones)")
     faults.add_argument("--automatic", action="store_true", help="the faults with automatic failover; needs etcd")
     faults.add_argument("--short", action="store_true", help=f"only the faults {' and '.join(SHORT_FAULTS)}")
+    parser.add_argument("--lose-workers", action="store_true", help="set a worker reconnect timeout, and kill a worker with the active cluster")
     parser.add_argument("--repeat", type=int, default=1, metavar="N", help="run N trials, and stop at the first failure")
     parser.add_argument(
         "--enforce-recovery",
@@ -82,6 +85,8 @@ def parse_arguments() -> argparse.Namespace:
     arguments.automatic = not AUTOMATIC_FAULTS.keys().isdisjoint(arguments.fault)
     if arguments.automatic and not FAULTS.keys().isdisjoint(arguments.fault):
         parser.error("automatic and manual faults need separate trials")
+    if arguments.lose_workers and not arguments.automatic:
+        parser.error("--lose-workers needs automatic faults")
     return arguments
 
 
@@ -104,6 +109,12 @@ def find_missed_targets(kind: type[Fault], outcome: Outcome) -> Iterator[str]:
         yield f"the target is {RECOVERY_TARGET_SECONDS} s"
 
 
+def choose_timeouts(arguments: argparse.Namespace) -> Timeouts:
+    heartbeat = ENFORCED_HEARTBEAT_TIMEOUT_SECONDS if arguments.enforce_recovery else HEARTBEAT_TIMEOUT_SECONDS
+    reconnect = ENFORCED_RECONNECT_TIMEOUT_SECONDS if arguments.enforce_recovery else RECONNECT_TIMEOUT_SECONDS
+    return Timeouts(heartbeat, reconnect if arguments.lose_workers else None)
+
+
 async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, worker: list[str], folder: Path) -> None:
     # SIGTERM stops the servers as Ctrl-C does.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
@@ -118,8 +129,7 @@ async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, 
         for number, fault in enumerate(arguments.fault, 1):
             kind = ALL_FAULTS[fault]
             if issubclass(kind, Automatic):
-                heartbeat_timeout = ENFORCED_HEARTBEAT_TIMEOUT_SECONDS if arguments.enforce_recovery else HEARTBEAT_TIMEOUT_SECONDS
-                outcome = await AutomaticRound(deployment, client, number, fault, kind, arguments.hang_after, heartbeat_timeout).run()
+                outcome = await AutomaticRound(deployment, client, number, fault, kind, arguments.hang_after, choose_timeouts(arguments)).run()
             else:
                 round_type = SynchronousRound if kind.is_synchronous else Round
                 outcome = await round_type(deployment, client, number, fault, kind, arguments.hang_after).run()

@@ -30,6 +30,12 @@ class HarmTest(unittest.TestCase):
     def test_only_the_first_harm_is_reported(self) -> None:
         self.assertEqual(kinds(event("activity_task_timed_out"), event("workflow_execution_failed")), ["timed-out"])
 
+    def test_reconnect_timeout_is_harmless_only_if_the_worker_was_lost(self) -> None:
+        failure = {"message": "activity worker did not reconnect after a failover", "timeout_failure_info": {}}
+        retried = event("activity_task_started", attempt=2, last_failure=failure)
+        self.assertEqual(kinds(retried, COMPLETED), ["timed-out"])
+        self.assertEqual(check_wait("waiter", [STARTED, retried, COMPLETED], is_worker_lost=True), [])
+
     def test_timeout_is_reported_although_the_workflow_completed(self) -> None:
         for timeout in (
             event("workflow_task_timed_out", timeout_type="TIMEOUT_TYPE_START_TO_CLOSE"),

@@ -17,11 +17,13 @@ def find_progress(history: History, progress_event: EventType.ValueType, since: 
     return next((time for time in times if time >= since), None)
 
 
-def check_wait(workflow_id: str, history: History) -> list[Violation]:
+def check_wait(workflow_id: str, history: History, *, is_worker_lost: bool = False) -> list[Violation]:
     """Checks a final history, and reports only the first harm, which causes the later ones."""
     if not history:
         return [Violation("lost-write", workflow_id, "the workflow is missing")]
     for event in history:
+        if is_worker_lost and "did not reconnect" in event.activity_task_started_event_attributes.last_failure.message:
+            continue
         if kind := _classify_harm(event):
             return [Violation(kind, workflow_id, _describe(event))]
     if history[-1].event_type != EventType.EVENT_TYPE_WORKFLOW_EXECUTION_COMPLETED:

@@ -42,6 +42,7 @@ class WaitingWorkflows:
         self.retrying_client = RecordingClient(client)
         # Also the name of the task queue and of the Nexus endpoint.
         self.name = f"waits-{round_name}"
+        self.regional_queue = f"{self.name}-regional"
         self.waits = {f"{self.name}-{suffix}": wait for suffix, wait in waits.items()}
         self.hang_seconds = hang_seconds
         self.updates: dict[str, asyncio.Task[None]] = {}
@@ -49,7 +50,13 @@ class WaitingWorkflows:
 
     @contextlib.asynccontextmanager
     async def run_worker(self) -> AsyncIterator[None]:
-        self.deployment.spawn(self.name, [sys.executable, WORKER, self.deployment.address, "certs", "gates", self.name])
+        command: list[str | Path] = [sys.executable, WORKER, self.deployment.address, "certs", "gates"]
+        workers = {self.name: [*command, self.name]}
+        if any(wait.is_regional for wait in self.waits.values()):
+            workers[self.regional_queue] = [*command, self.regional_queue]
+            workers[f"{self.name}-replacement"] = [*command, self.regional_queue, self._gate(self.regional_queue, "lost")]
+        for name, line in workers.items():
+            self.deployment.spawn(name, line)
         request = CreateNexusEndpointRequest()
         request.spec.name = self.name
         request.spec.target.worker.namespace = NAMESPACE
@@ -60,7 +67,8 @@ class WaitingWorkflows:
         finally:
             for update in self.updates.values():
                 update.cancel()
-            self.deployment.processes.pop(self.name).kill()
+            for name in workers.keys() & self.deployment.processes.keys():
+                self.deployment.processes.pop(name).kill()
 
     async def start_held(self) -> None:
         """Returns when the activity of each workflow that waits for a release runs."""
@@ -70,6 +78,11 @@ class WaitingWorkflows:
         """Returns when every loop has made progress."""
         self.release(Release.LOOP)
         await asyncio.gather(*map(self._start, self._select(Release.LOOP)))
+
+    def lose_regional_worker(self) -> None:
+        """Kills it, and lets its replacement begin to poll."""
+        self.deployment.processes.pop(self.regional_queue).kill()
+        self._gate(self.regional_queue, "lost").touch()
 
     def release(self, release: Release) -> None:
         for workflow_id in self._select(release):
@@ -106,7 +119,7 @@ class WaitingWorkflows:
         histories = await asyncio.gather(*map(self._finish, self.waits))
         evidence = {}
         for workflow_id, history in zip(self.waits, histories, strict=True):
-            self.violations += check_wait(workflow_id, history)
+            self.violations += check_wait(workflow_id, history, is_worker_lost=self.waits[workflow_id].is_regional)
             evidence[workflow_id] = {"history": [MessageToDict(event) for event in history], "description": await self._describe(workflow_id)}
         (self.deployment.folder / f"{self.name}.json").write_text(json.dumps(evidence, indent=1))
         return self.violations
@@ -125,7 +138,8 @@ class WaitingWorkflows:
             "heartbeat_interval": wait.heartbeat_interval,
             "queue_suffix": wait.release.value,
         }
-        await self.client.start_workflow("Waiter", argument, id=workflow_id, task_queue=self.name, task_timeout=TASK_TIMEOUT)
+        task_queue = self.regional_queue if wait.is_regional else self.name
+        await self.client.start_workflow("Waiter", argument, id=workflow_id, task_queue=task_queue, task_timeout=TASK_TIMEOUT)
         if wait.step == "update":
             self.updates[workflow_id] = asyncio.create_task(self.retrying_client.update(workflow_id, "held"))
         if wait.step == "schedule":

@@ -1,6 +1,6 @@
 """The ways in which a running workflow waits through an automatic failover."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from temporalio.api.enums.v1 import EventType
@@ -34,9 +34,11 @@ class Wait:
     attempts: int = 1
     heartbeat_timeout: float = 0
     heartbeat_interval: float = 0
+    # Whether its worker dies with the active cluster, and another one takes its task queue.
+    is_regional: bool = False
 
 
-def list_waits(*, moves_namespace: bool, short_heartbeat_timeout: float) -> dict[str, Wait]:
+def list_waits(*, moves_namespace: bool, loses_workers: bool, short_heartbeat_timeout: float) -> dict[str, Wait]:
     """Returns the workflows of one round, by the suffix of their ids."""
     waits = {
         "timer-loop": Wait("timer", Release.LOOP, EventType.EVENT_TYPE_TIMER_STARTED),
@@ -58,6 +60,17 @@ def list_waits(*, moves_namespace: bool, short_heartbeat_timeout: float) -> dict
 
     for copy in range(ACTIVITY_LOOP_COPIES):
         waits[f"activity-loop{copy}"] = Wait("activity", Release.LOOP, EventType.EVENT_TYPE_ACTIVITY_TASK_COMPLETED, UNLIMITED)
+
+    if loses_workers:
+        regional = {
+            "activity-outage": Wait("activity", Release.OUTAGE),
+            "heartbeat-outage": Wait("activity", Release.OUTAGE, heartbeat_timeout=600, heartbeat_interval=1),
+            "child-outage": Wait("child", Release.OUTAGE),
+            "update-outage": Wait("update", Release.OUTAGE),
+            "activity-loop": Wait("activity", Release.LOOP, EventType.EVENT_TYPE_ACTIVITY_TASK_COMPLETED),
+            "timer-loop": Wait("timer", Release.LOOP, EventType.EVENT_TYPE_TIMER_STARTED),
+        }
+        waits |= {f"regional-{name}": replace(wait, attempts=UNLIMITED, is_regional=True) for name, wait in regional.items()}
 
     # A slow worker drains these backlogs, so activities start while the standby cannot confirm them.
     # They would not always survive a takeover: if the active cluster dies just after the standby has

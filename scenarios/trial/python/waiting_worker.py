@@ -1,7 +1,7 @@
 """The worker of the workflows that wait through an automatic failover. `waits.py` lists them.
 
-Arguments: address, certificate folder, gate folder, task queue. The Nexus endpoint has the name of
-the task queue.
+Arguments: address, certificate folder, gate folder, task queue, and optionally a file that must
+exist before the worker polls. The Nexus endpoint has the name of the task queue.
 """
 
 import asyncio
@@ -144,7 +144,7 @@ class Operations:
         return wait.name
 
 
-async def main(address: str, certificates: str, gates: str, task_queue: str) -> None:
+async def main(address: str, certificates: str, gates: str, task_queue: str, start_gate: str | None = None) -> None:
     ca, certificate, key = (Path(certificates, name).read_bytes() for name in ("ca.pem", "operator.pem", "operator.key"))
     tls = TLSConfig(server_root_ca_cert=ca, client_cert=certificate, client_private_key=key)
     # By default the SDK drops a result after 10 s of errors. A busy machine can fail over later.
@@ -165,6 +165,8 @@ async def main(address: str, certificates: str, gates: str, task_queue: str) -> 
         Worker(client, task_queue=f"{task_queue}-{suffix}", activities=activities, max_concurrent_activities=1) for suffix in ("outage", "healed")
     ]
     backlog_worker = Worker(client, task_queue=f"{task_queue}-backlog", activities=activities, max_activities_per_second=BACKLOG_ACTIVITIES_PER_SECOND)
+    while start_gate and not await asyncio.to_thread(Path(start_gate).exists):
+        await asyncio.sleep(0.1)
     await asyncio.gather(*(each.run() for each in [worker, backlog_worker, *one_slot_workers]))
 
 
