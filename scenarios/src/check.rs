@@ -43,13 +43,14 @@ pub(crate) use failed_calls::few_failed_calls;
 pub(crate) use families::successor;
 pub(crate) use intact::IntactHistories;
 pub(crate) use ledger::{ledger_is_complete, restores_are_incomplete};
+pub(crate) use limits::time_limits;
 pub use limits::{Measured, within};
 pub(crate) use limits::{
     first_write_after, no_failed_calls, timer_lateness_ms, trouble_until, write_pause,
 };
 pub(crate) use loss_window::lost_within_window;
 pub(crate) use open::open_runs;
-pub(crate) use running::RUNNING_PREFIX;
+pub(crate) use running::{RUNNING_PREFIX, RUNNING_WAIT};
 pub(crate) use settings::{settings_kept, unreplicated_settings};
 pub(crate) use state::{ClusterState, equal_state, parents_notified};
 pub(crate) use tail::lost_only_tail;

@@ -102,8 +102,11 @@ enum Verb {
         /// Number of consecutive seeds to run.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
         seeds: u64,
+        /// Skip the seeds that draw another kind of drill. They do not count towards `--seeds`.
+        #[arg(long, value_enum, value_name = "KIND")]
+        only: Option<simulate::random::Shape>,
         /// Print the drill file of `--seed` instead of running it.
-        #[arg(long, conflicts_with_all = ["seeds", "out", "output"])]
+        #[arg(long, conflicts_with_all = ["seeds", "only", "out", "output"])]
         print: bool,
         /// Directory for the files of the drills that fail.
         #[arg(long, default_value = "drill-reports")]
@@ -243,14 +246,15 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
         Verb::Random {
             seed,
             seeds,
+            only,
             out,
             output,
             ..
         } => {
             warn_if_not_deterministic();
-            let seeds = seed..=seed.saturating_add(seeds - 1);
+            let seeds = simulate::random::seeds_from(seed, only).take(usize::try_from(seeds)?);
             simulate::random::run(
-                seeds,
+                &Vec::from_iter(seeds),
                 &Options::quiet_simulation(out),
                 output == Output::Json,
             )

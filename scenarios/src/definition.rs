@@ -76,6 +76,8 @@ pub struct Limits {
     pub neighbours_pause: Option<Span>,
     /// Maximum delay of a timer after its due time, including outages.
     pub timer_lateness: Option<Span>,
+    /// Maximum time that an outage adds to any short workflow of `workload.running`.
+    pub running_delay: Option<Span>,
     /// Whether histories must have no losing branches. A switchover creates none.
     #[serde(default)]
     pub no_branches: bool,
@@ -196,10 +198,14 @@ pub struct Workload {
     /// Whether each client runs activities that heartbeat their progress and resume from it in the
     /// next attempt.
     pub heartbeats: bool,
-    /// Whether workflows with heartbeating, silent, queued and instant activities run throughout, on a
-    /// worker that follows the active cluster. The drill fails if one of their tasks times out, so a
-    /// simulation adds no faults of its own.
+    /// Whether workflows wait in every way throughout, on a worker that follows the active cluster: for
+    /// heartbeating, silent, queued and instant activities, timers, children, updates, and with `caller`
+    /// in `mix` for Nexus operations. The drill fails if one of their tasks times out, so a simulation
+    /// adds no faults of its own.
     pub running: bool,
+    /// Whether some activities of `running` have a worker that dies at each change of active cluster, and
+    /// is replaced. They continue only if the namespace has a worker reconnect timeout.
+    pub regional_worker: bool,
     /// Number of schedules per client. Each starts a workflow every second, and half of them are
     /// paused repeatedly.
     pub schedules: u32,
@@ -244,6 +250,7 @@ impl Default for Workload {
             mix: Vec::new(),
             heartbeats: false,
             running: false,
+            regional_worker: false,
             schedules: 0,
             all_rpcs: false,
             neighbours: 0,
@@ -412,6 +419,11 @@ impl Drill {
         anyhow::ensure!(
             self.workload.orders_per_second > 0.0 && self.workload.orders_per_second.is_finite(),
             "workload.orders_per_second must be greater than 0"
+        );
+        anyhow::ensure!(
+            self.workload.running
+                || !(self.workload.regional_worker || self.limits.running_delay.is_some()),
+            "workload.regional_worker and limits.running_delay need workload.running"
         );
         anyhow::ensure!(
             self.world.tls || !self.world.tokens,

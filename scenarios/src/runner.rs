@@ -410,32 +410,9 @@ impl Course<'_> {
         if case.loss == Loss::None {
             measured.planned(&judgements);
         }
-        let values = [
-            (
-                "recovery point within the limit",
-                measured.rpo_ms,
-                limits.rpo,
-            ),
-            (
-                "recovery time within the limit",
-                measured.rto_ms,
-                limits.rto,
-            ),
-            (
-                "write pause within the limit",
-                measured.write_pause_ms,
-                limits.write_pause,
-            ),
-            (
-                "timer delay within the limit",
-                measured.timer_lateness_ms,
-                limits.timer_lateness,
-            ),
-        ];
-        for (rule, value, limit) in values {
-            // Troubles take their own time.
-            let limit = limit.filter(|_| self.troubles.is_empty());
-            judgements.extend(within(rule, value, limit));
+        // Troubles take their own time.
+        if self.troubles.is_empty() {
+            judgements.extend(check::time_limits(limits, &measured, &case));
         }
         if limits.no_failed_calls {
             judgements.push(check::no_failed_calls(&case.calls));

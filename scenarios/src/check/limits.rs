@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use super::{Checker, Histories, Judgement, timers};
+use super::{Case, Checker, Histories, Judgement, running, timers};
 use crate::{
-    definition::Span,
+    definition::{Limits, Span},
     oracle::{Call, Op},
 };
 
@@ -45,6 +45,37 @@ impl Measured {
         }
         self.rto_ms = self.rto_ms.or(self.write_pause_ms);
     }
+}
+
+/// Judges the times for which the drill has a limit.
+pub(crate) fn time_limits(limits: &Limits, measured: &Measured, case: &Case) -> Vec<Judgement> {
+    let values = [
+        (
+            "recovery point within the limit",
+            measured.rpo_ms,
+            limits.rpo,
+        ),
+        (
+            "recovery time within the limit",
+            measured.rto_ms,
+            limits.rto,
+        ),
+        (
+            "write pause within the limit",
+            measured.write_pause_ms,
+            limits.write_pause,
+        ),
+        (
+            "timer delay within the limit",
+            measured.timer_lateness_ms,
+            limits.timer_lateness,
+        ),
+    ];
+    let judged = values.into_iter();
+    judged
+        .filter_map(|(rule, value, limit)| within(rule, value, limit))
+        .chain(running::judge_delay(case, limits.running_delay))
+        .collect()
 }
 
 /// Judges one measured value.

@@ -5,7 +5,7 @@
 mod automatic;
 mod outline;
 
-use std::{ops::RangeInclusive, path::PathBuf, process::ExitCode};
+use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::Context;
 use cluster_runtime::terminal::escape;
@@ -18,6 +18,15 @@ use crate::{
     runner::Options,
 };
 use outline::Outline;
+
+/// A property that only some random drills have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Shape {
+    /// Two synchronous clusters with automatic failover.
+    Witness,
+    /// Three clusters.
+    ThreeClusters,
+}
 
 /// The result of one seed.
 #[derive(Serialize)]
@@ -46,15 +55,15 @@ pub(crate) fn drill_file(seed: u64) -> String {
     Outline::draw(seed).text()
 }
 
+/// Returns the seeds from `first` on whose drills have the shape, or all of them.
+pub(crate) fn seeds_from(first: u64, shape: Option<Shape>) -> impl Iterator<Item = u64> {
+    (first..=u64::MAX).filter(move |seed| shape.is_none_or(|shape| Outline::draw(*seed).has(shape)))
+}
+
 /// Runs the drill of each seed, and prints the results.
-pub(crate) fn run(
-    seeds: RangeInclusive<u64>,
-    options: &Options,
-    as_json: bool,
-) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(seeds: &[u64], options: &Options, as_json: bool) -> anyhow::Result<ExitCode> {
     let out = &options.out;
     std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
-    let seeds: Vec<_> = seeds.collect();
     let drills = seeds.iter().map(|seed| Drill::parse(&drill_file(*seed)));
     let drills = drills.collect::<anyhow::Result<Vec<_>>>()?;
     let mut results = Vec::new();

@@ -51,6 +51,7 @@ pub(crate) struct Traffic {
     pub(super) kinds: Vec<Kind>,
     heartbeats: bool,
     running: bool,
+    pub(super) regional_worker: bool,
     all_rpcs: bool,
     live_retries: tokio::sync::Mutex<()>,
     /// How many schedules each client has.
@@ -102,6 +103,7 @@ impl Traffic {
             },
             heartbeats: load.heartbeats,
             running: load.running,
+            regional_worker: load.regional_worker,
             live_retries: Default::default(),
             all_rpcs: load.all_rpcs,
             schedules: load.schedules,

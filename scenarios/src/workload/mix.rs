@@ -18,6 +18,9 @@ use crate::{definition::Kind, oracle::Op};
 /// How signals that a workflow sends are named.
 pub(crate) const FROM_MESSENGER: &str = "from-messenger-";
 
+/// Long enough for a failover between a workflow's last event and its deletion.
+const DELETE_AFTER_MAX: Duration = Duration::from_secs(3);
+
 /// One thing after the other, on schedule, until it is stopped.
 pub(super) async fn run(traffic: Arc<Traffic>, n: usize, home: usize) {
     let thing = |k: u64| {
@@ -39,6 +42,8 @@ struct Thing<'a> {
     name: String,
     /// The cart it has to do with.
     cart: Option<&'a String>,
+    /// How long a workflow stays closed before it is deleted.
+    delete_after: Duration,
 }
 
 impl<'a> Thing<'a> {
@@ -49,6 +54,7 @@ impl<'a> Thing<'a> {
             home,
             name: format!("{n}-{k}"),
             cart: traffic.carts.get(k as usize % carts),
+            delete_after: DELETE_AFTER_MAX * (k % 3) as u32 / 2,
         }
     }
 
@@ -146,6 +152,7 @@ impl<'a> Thing<'a> {
             .closing_event(&id, &run, Whose::Any);
         // One that has not ended is ended by its deletion.
         let _ = tokio::time::timeout(Duration::from_secs(5), end).await;
+        tokio::time::sleep(self.delete_after).await;
         let (id, run) = (&id, &run);
         let called = self.traffic.insist(self.home, |at| async move {
             let side = &self.traffic.sides[at];

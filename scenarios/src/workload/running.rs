@@ -6,6 +6,7 @@ mod worker;
 
 use std::{sync::Arc, time::Duration};
 
+use proto_messages::temporal::api::enums::v1::UpdateWorkflowExecutionLifecycleStage as Stage;
 use scenarios_load::{
     client::{Client, Whose},
     script::{Script, Step},
@@ -16,7 +17,11 @@ use super::{
     FINISH,
     clients::{Traffic, on_schedule},
 };
-use crate::{check::RUNNING_PREFIX, oracle::Op};
+use crate::{
+    check::{RUNNING_PREFIX, RUNNING_WAIT},
+    definition::Kind,
+    oracle::Op,
+};
 use balancer::Balancer;
 use worker::Activity;
 
@@ -29,23 +34,72 @@ const QUEUED_ACTIVITIES: usize = 12;
 /// Short enough that some task is always on its way to the worker over a slow link.
 const START_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The wait of a workflow that lasts [`RUNNING_WAIT`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ShortWait {
+    Timer,
+    Child,
+    Update,
+    Operation,
+    RegionalActivity,
+}
+
+impl ShortWait {
+    fn all(traffic: &Traffic) -> Vec<Self> {
+        let mut all = vec![Self::Timer, Self::Child, Self::Update];
+        if traffic.kinds.contains(&Kind::Caller) {
+            all.push(Self::Operation);
+        }
+        if traffic.regional_worker {
+            all.push(Self::RegionalActivity);
+        }
+        all
+    }
+
+    /// Returns the end of the workflow's id, and its steps.
+    fn script(self) -> (String, Vec<Step>) {
+        let timer = vec![Step::Timers(vec![RUNNING_WAIT.as_millis() as u64])];
+        let (name, steps) = match self {
+            Self::Timer => ("timer", timer),
+            Self::Child => (
+                "child",
+                vec![Step::Children {
+                    count: 1,
+                    steps: timer,
+                }],
+            ),
+            Self::Update => ("update", vec![Step::Updates(1)]),
+            Self::Operation => ("operation", vec![Step::Operation(timer)]),
+            Self::RegionalActivity => return (Activity::Regional.to_string(), Vec::new()),
+        };
+        (name.to_owned(), steps)
+    }
+}
+
 /// Runs the workflows and their worker until the load stops and each workflow has closed.
 pub(super) async fn run(traffic: Arc<Traffic>) {
     let balancer = Arc::new(Balancer::new(traffic.sides.clone()));
     let through = |n: u64, activity: Activity| {
         let id = format!("{RUNNING_PREFIX}{n}-{activity}");
-        run_workflow(traffic.clone(), balancer.clone(), id)
+        run_workflow(traffic.clone(), balancer.clone(), id, Vec::new())
+    };
+    let short_waits = ShortWait::all(&traffic);
+    let start_short = |n: u64| {
+        let (name, steps) = short_waits[n as usize % short_waits.len()].script();
+        let id = format!("{RUNNING_PREFIX}{n}-{name}");
+        run_workflow(traffic.clone(), balancer.clone(), id, steps)
     };
     let heartbeating = HEARTBEAT_TIMEOUTS.map(Activity::Heartbeating);
     let lasting = heartbeating
         .into_iter()
         .chain([Activity::Queued; QUEUED_ACTIVITIES])
         .chain([Activity::Silent]);
-    let workflows = futures::future::join3(
+    let workflows = futures::future::join4(
         futures::future::join_all((0..).zip(lasting).map(|(n, activity)| through(n, activity))),
         on_schedule(&traffic.stop, Some(START_INTERVAL), |n| {
             through(n, Activity::Instant)
         }),
+        on_schedule(&traffic.stop, Some(START_INTERVAL), start_short),
         query_after_failovers(&traffic, &balancer),
     );
     tokio::select! {
@@ -53,11 +107,23 @@ pub(super) async fn run(traffic: Arc<Traffic>) {
         _ = workflows => {}
         () = balancer.follow() => {}
         () = worker::run(&balancer, &traffic.stop) => {}
+        () = worker::run_regional(&balancer, &traffic.stop), if traffic.regional_worker => {}
     }
 }
 
-async fn run_workflow(traffic: Arc<Traffic>, balancer: Arc<Balancer>, id: String) {
-    let input = &Script::default().input(0);
+/// Without steps, the workflow runs the activity that its id names.
+async fn run_workflow(
+    traffic: Arc<Traffic>,
+    balancer: Arc<Balancer>,
+    id: String,
+    steps: Vec<Step>,
+) {
+    let needs_update = steps.contains(&Step::Updates(1));
+    let script = Script {
+        steps,
+        ..Default::default()
+    };
+    let input = &script.input(0);
     let id = &id;
     let oracle = &traffic.oracle;
     let started = balancer.call(|side| async move {
@@ -79,10 +145,31 @@ async fn run_workflow(traffic: Arc<Traffic>, balancer: Arc<Balancer>, id: String
         Ok(run_id)
     });
     let Ok(run_id) = &started.await else { return };
+    if needs_update {
+        update(&balancer, id).await;
+    }
     // The checkers report a workflow that does not close.
     let closed = balancer
         .call(|side| async move { side.client.closing_event(id, run_id, Whose::Any).await });
     let _ = closed.await;
+}
+
+/// Sends the update until it has completed or is refused, as an SDK does.
+async fn update(balancer: &Balancer, id: &str) {
+    loop {
+        let sent = balancer.call(|side| async move {
+            (side.client)
+                .update(id, id, RUNNING_WAIT, Stage::Completed)
+                .await
+        });
+        if sent
+            .await
+            .ok()
+            .is_none_or(|updated| updated.stage == Stage::Completed)
+        {
+            return;
+        }
+    }
 }
 
 /// After each failover, signals a workflow in the new active cluster and queries it in the old one.

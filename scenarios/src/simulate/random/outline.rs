@@ -6,7 +6,10 @@
 
 use cluster_runtime::Random;
 
-use super::automatic::{self, pick};
+use super::{
+    Shape,
+    automatic::{self, pick},
+};
 
 /// In the order of their failover versions.
 const CLUSTERS: [&str; 3] = ["west", "east", "north"];
@@ -17,14 +20,15 @@ const RUN_MS: [u64; 4] = [500, 1_000, 3_000, 5_000];
 const ZOMBIES_END_MS: u64 = 35_000;
 
 /// The keys of the workload, each with its possible values, smallest first.
-const WORKLOAD: [(&str, &[&str]); 12] = [
+const WORKLOAD: [(&str, &[&str]); 13] = [
     ("orders_per_second", &["1.0", "2.0", "4.0"]),
     ("order_timers", &[r#"["500ms"]"#, r#"["500ms", "2s"]"#]),
     ("carts", &["1", "3"]),
     ("cart_signals_per_second", &["1.0", "6.0"]),
     ("updates_per_second", &["0.0", "2.0"]),
     ("interventions_per_second", &["0.0", "1.0"]),
-    ("mix", &[r#"["echo"]"#, "[]", "[]"]),
+    ("mix", &[r#"["echo"]"#, r#"["deletion"]"#, "[]", "[]"]),
+    ("mix_per_second", &["0.4", "2.0"]),
     ("schedules", &["0", "0", "1"]),
     ("shared_order_every", &["0", "2"]),
     ("heartbeats", &["false", "false", "true"]),
@@ -103,6 +107,12 @@ enum Fault {
     Isolation,
     /// The cluster accepts writes that it cannot replicate, and then dies.
     PartitionThenKill,
+    /// The cluster keeps running, and every link is slow.
+    SlowLinks,
+    /// The cluster keeps running, and cannot reach the one that is this many places after it.
+    CutLink(usize),
+    /// Like `CutLink`, and then it dies, so only one standby has its last writes.
+    CutLinkThenKill(usize),
 }
 
 /// The steps of a drill so far.
@@ -145,6 +155,13 @@ impl Outline {
             (outline.clusters, outline.is_sync) = (2, true);
         }
         outline
+    }
+
+    pub(super) fn has(&self, shape: Shape) -> bool {
+        match shape {
+            Shape::Witness => !self.automatic.is_empty(),
+            Shape::ThreeClusters => self.clusters == CLUSTERS.len(),
+        }
     }
 
     /// Reduces the outline until `still_fails` rejects every further reduction.
@@ -246,10 +263,25 @@ impl Outline {
     }
 }
 
+impl Fault {
+    fn kills_later(self) -> bool {
+        matches!(self, Self::PartitionThenKill | Self::CutLinkThenKill(_))
+    }
+}
+
 impl Episode {
     fn draw(random: &Random, may_restore: bool) -> Self {
-        use Fault::{Isolation, Kill, Partition, PartitionThenKill};
-        let fault = pick(random, &[Kill, Partition, Isolation, PartitionThenKill]);
+        let offset = pick(random, &[1, 2]);
+        let faults = [
+            Fault::Kill,
+            Fault::Partition,
+            Fault::Isolation,
+            Fault::PartitionThenKill,
+            Fault::SlowLinks,
+            Fault::CutLink(offset),
+            Fault::CutLinkThenKill(offset),
+        ];
+        let fault = pick(random, &faults);
         let of_active = pick(random, &[false, true]);
         let kind = match random.number() % 10 {
             0..4 if may_restore => EpisodeKind::Restore { of_active },
@@ -334,9 +366,7 @@ impl Script {
         // A partial target would be refused, and an earlier episode's writes could be lost.
         self.wait_until_ready(index(1));
         self.wait_until_ready(index(2));
-        let cut =
-            format!(r#"do = "partition", from = "{lost}", to = "{behind}", both_ways = true"#);
-        self.steps.push(cut);
+        self.cut_link(lost, behind);
         self.run(ending.run_ms[0]);
         self.add("kill", &[("cluster", lost)]);
         self.fail_over(index(ending.target), "api", ending.run_ms[1]);
@@ -362,15 +392,26 @@ impl Script {
                 let step = format!(r#"do = "partition", from = "{name}", both_ways = true"#);
                 self.steps.push(step);
             }
+            Fault::SlowLinks => self.add("delay", &[("by", "400ms")]),
+            Fault::CutLink(offset) | Fault::CutLinkThenKill(offset) => {
+                let count = self.clusters.len();
+                let other = self.clusters[(cluster + offset.min(count - 1)) % count];
+                self.cut_link(name, other);
+            }
         }
         self.run(run_ms);
-        if fault == Fault::PartitionThenKill {
+        if fault.kills_later() {
             self.add("kill", &[("cluster", name)]);
         }
     }
 
+    fn cut_link(&mut self, one: &str, other: &str) {
+        let step = format!(r#"do = "partition", from = "{one}", to = "{other}", both_ways = true"#);
+        self.steps.push(step);
+    }
+
     fn repair(&mut self, fault: Fault, cluster: usize) {
-        if matches!(fault, Fault::Kill | Fault::PartitionThenKill) {
+        if fault == Fault::Kill || fault.kills_later() {
             self.add("start", &[("cluster", self.clusters[cluster])]);
         }
         if fault != Fault::Kill {
@@ -475,6 +516,7 @@ mod tests {
         for action in [
             "partition",
             "kill",
+            "delay",
             "restore",
             "switchover",
             "failover",

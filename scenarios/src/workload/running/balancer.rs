@@ -38,6 +38,15 @@ impl Balancer {
         self.route.borrow().side
     }
 
+    /// Returns when the calls go to another side than at the time of this call.
+    pub(super) fn route_changed(&self) -> impl Future<Output = ()> + use<> {
+        let mut route = self.route.subscribe();
+        async move {
+            // Ignore the error: the balancer outlives its callers.
+            let _ = route.changed().await;
+        }
+    }
+
     /// Checks every cluster until it is dropped.
     pub(super) async fn follow(&self) {
         futures::future::join_all((0..self.sides.len()).map(|side| self.check_forever(side))).await;

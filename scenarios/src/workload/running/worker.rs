@@ -1,4 +1,5 @@
-//! The worker of the running workflows. Each has one activity, which the end of its id describes.
+//! The workers of the running workflows. A workflow has either a script, or one activity, which the end
+//! of its id describes.
 //!
 //! It ignores a rejected response, as an SDK does. The checker finds the consequence in the history.
 
@@ -10,19 +11,28 @@ use proto_messages::{
         command::v1::{Command, ScheduleActivityTaskCommandAttributes, command::Attributes},
         common::v1::{ActivityType, RetryPolicy, WorkflowExecution},
         enums::v1::{CommandType, EventType},
+        history::v1::{HistoryEvent, history_event::Attributes as Event},
         workflowservice::v1 as api,
     },
     time::duration_to_proto,
 };
-use scenarios_load::{client::CALL_TIMEOUT, connect::timed, script::ACTIVITY_TYPE};
+use scenarios_load::{
+    client::CALL_TIMEOUT,
+    connect::timed,
+    script::{ACTIVITY_TYPE, Answer, Progress, Script},
+};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::balancer::Balancer;
-use crate::workload::heartbeats::{complete, queue};
+use crate::{
+    check::RUNNING_WAIT,
+    workload::heartbeats::{complete, queue},
+};
 
 pub(super) const QUEUE: &str = "running";
 const LATE_QUEUE: &str = "running-late";
+const REGIONAL_QUEUE: &str = "running-regional";
 const LATE_QUEUE_POLLED_AFTER: Duration = Duration::from_secs(15);
 /// Leaves ten seconds for a failover. A cluster that is isolated meanwhile sees it expire.
 const LATE_QUEUE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -32,7 +42,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 /// Longer than a failover, and short enough that a stranded attempt is retried within the drill.
 const INSTANT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How a workflow's activity waits. Only `Instant` may have a second attempt.
+/// How a workflow's activity waits. Only `Instant` and `Regional` may have a second attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
     /// Completes immediately.
@@ -43,6 +53,8 @@ pub(super) enum Activity {
     Silent,
     /// Runs until the load stops, with a heartbeat timeout of this many seconds.
     Heartbeating(u64),
+    /// Runs for a short time without heartbeats, on the worker that a failover kills.
+    Regional,
 }
 
 impl Activity {
@@ -51,6 +63,7 @@ impl Activity {
             "instant" => Self::Instant,
             "queued" => Self::Queued,
             "silent" => Self::Silent,
+            "regional" => Self::Regional,
             seconds => Self::Heartbeating(seconds.parse().ok()?),
         })
     }
@@ -58,7 +71,7 @@ impl Activity {
     fn heartbeat_timeout(self) -> Option<Duration> {
         match self {
             Self::Heartbeating(seconds) => Some(Duration::from_secs(seconds)),
-            Self::Instant | Self::Queued | Self::Silent => None,
+            Self::Instant | Self::Queued | Self::Silent | Self::Regional => None,
         }
     }
 
@@ -69,10 +82,10 @@ impl Activity {
             activity_type: Some(ActivityType {
                 name: ACTIVITY_TYPE.to_owned(),
             }),
-            task_queue: Some(queue(if self == Self::Queued {
-                LATE_QUEUE
-            } else {
-                QUEUE
+            task_queue: Some(queue(match self {
+                Self::Queued => LATE_QUEUE,
+                Self::Regional => REGIONAL_QUEUE,
+                Self::Instant | Self::Silent | Self::Heartbeating(_) => QUEUE,
             })),
             start_to_close_timeout: Some(duration_to_proto(if is_instant {
                 INSTANT_TIMEOUT
@@ -82,7 +95,7 @@ impl Activity {
             schedule_to_start_timeout: (self == Self::Queued)
                 .then(|| duration_to_proto(LATE_QUEUE_TIMEOUT)),
             heartbeat_timeout: self.heartbeat_timeout().map(duration_to_proto),
-            retry_policy: (!is_instant).then(|| RetryPolicy {
+            retry_policy: (!is_instant && self != Self::Regional).then(|| RetryPolicy {
                 maximum_attempts: 1,
                 ..Default::default()
             }),
@@ -104,6 +117,7 @@ impl fmt::Display for Activity {
             Self::Instant => f.write_str("instant"),
             Self::Queued => f.write_str("queued"),
             Self::Silent => f.write_str("silent"),
+            Self::Regional => f.write_str("regional"),
             Self::Heartbeating(seconds) => write!(f, "heartbeating-{seconds}"),
         }
     }
@@ -114,13 +128,26 @@ pub(super) async fn run(balancer: &Balancer, stop: &CancellationToken) {
     let late = async {
         stop.run_until_cancelled(sleep(LATE_QUEUE_POLLED_AFTER))
             .await;
-        run_activities(balancer, LATE_QUEUE, stop).await;
+        run_activities(balancer, LATE_QUEUE, QUEUE, stop).await;
     };
     futures::join!(
         run_workflows(balancer),
-        run_activities(balancer, QUEUE, stop),
+        run_activities(balancer, QUEUE, QUEUE, stop),
         late
     );
+}
+
+/// Runs one worker after another. Each drops its attempts when the active cluster changes.
+pub(super) async fn run_regional(balancer: &Balancer, stop: &CancellationToken) {
+    for generation in 0_u64.. {
+        let identity = format!("regional-{generation}");
+        // The first branch wins, so that a dying worker sends nothing to the new active cluster.
+        tokio::select! {
+            biased;
+            () = balancer.route_changed() => {}
+            () = run_activities(balancer, REGIONAL_QUEUE, &identity, stop) => {}
+        }
+    }
 }
 
 fn run_workflows(balancer: &Balancer) -> BoxFuture<'_, ()> {
@@ -133,9 +160,10 @@ fn run_workflows(balancer: &Balancer) -> BoxFuture<'_, ()> {
 fn run_activities<'a>(
     balancer: &'a Balancer,
     name: &'a str,
+    identity: &'a str,
     stop: &'a CancellationToken,
 ) -> BoxFuture<'a, ()> {
-    stream::repeat_with(move || poll_activity_task(balancer, name))
+    stream::repeat_with(move || poll_activity_task(balancer, name, identity))
         .buffer_unordered(POLLERS)
         .for_each_concurrent(None, move |task| run_activity(balancer, task, stop))
         .boxed()
@@ -159,12 +187,16 @@ async fn poll_workflow_task(balancer: &Balancer) -> api::PollWorkflowTaskQueueRe
         .unwrap_or_default()
 }
 
-async fn poll_activity_task(balancer: &Balancer, name: &str) -> api::PollActivityTaskQueueResponse {
+async fn poll_activity_task(
+    balancer: &Balancer,
+    name: &str,
+    identity: &str,
+) -> api::PollActivityTaskQueueResponse {
     let polled = balancer.call(|side| async move {
         let request = api::PollActivityTaskQueueRequest {
             namespace: side.namespace(),
             task_queue: Some(queue(name)),
-            identity: QUEUE.to_owned(),
+            identity: identity.to_owned(),
             ..Default::default()
         };
         side.api()
@@ -177,22 +209,44 @@ async fn poll_activity_task(balancer: &Balancer, name: &str) -> api::PollActivit
         .unwrap_or_default()
 }
 
-async fn complete_workflow_task(balancer: &Balancer, task: api::PollWorkflowTaskQueueResponse) {
-    let Some(activity) = Activity::of(task.workflow_execution.as_ref()) else {
-        return;
-    };
-    let events = task.history.unwrap_or_default().events;
+/// Returns `None` for an empty poll.
+fn decide(task: &api::PollWorkflowTaskQueueResponse) -> Option<Answer> {
+    let events = &task.history.as_ref()?.events;
+    if has_script(events.first()?) {
+        let mut progress = Progress::default();
+        for event in events {
+            progress.take(event);
+        }
+        return Some(progress.answer(&task.messages, QUEUE));
+    }
+    let activity = Activity::of(task.workflow_execution.as_ref())?;
     let has = |kind| events.iter().any(|event| event.event_type() == kind);
     let command = if has(EventType::ActivityTaskCompleted) || has(EventType::ActivityTaskTimedOut) {
         Some(complete())
     } else {
         (!has(EventType::ActivityTaskScheduled)).then(|| activity.schedule())
     };
+    Some(Answer {
+        commands: Vec::from_iter(command),
+        messages: Vec::new(),
+    })
+}
+
+fn has_script(first: &HistoryEvent) -> bool {
+    matches!(&first.attributes, Some(Event::WorkflowExecutionStartedEventAttributes(started))
+        if !Script::read(started.input.as_ref()).steps.is_empty())
+}
+
+async fn complete_workflow_task(balancer: &Balancer, task: api::PollWorkflowTaskQueueResponse) {
+    let Some(answer) = decide(&task) else {
+        return;
+    };
     let completed = balancer.call(|side| {
         let request = api::RespondWorkflowTaskCompletedRequest {
             namespace: side.namespace(),
             task_token: task.task_token.clone(),
-            commands: Vec::from_iter(command.clone()),
+            commands: answer.commands.clone(),
+            messages: answer.messages.clone(),
             identity: QUEUE.to_owned(),
             ..Default::default()
         };
@@ -216,6 +270,11 @@ async fn run_activity(
     if let Some(timeout) = activity.heartbeat_timeout() {
         stop.run_until_cancelled(heartbeat_forever(balancer, &task, timeout))
             .await;
+    } else if activity == Activity::Regional {
+        // A retry continues from where the lost attempt was.
+        if task.attempt == 1 {
+            sleep(RUNNING_WAIT).await;
+        }
     } else if activity != Activity::Instant {
         stop.cancelled().await;
     }
