@@ -24,6 +24,11 @@ impl Namespace {
         })
     }
 
+    /// Returns the setting as it is stored, which the witness's register repeats.
+    pub fn stored_policy(&self) -> Option<&str> {
+        self.data.get(POLICY_KEY).map(String::as_str)
+    }
+
     /// Returns the policy, if it is on and the namespace has a synchronous standby.
     pub fn automatic_policy(&self) -> Option<Policy> {
         self.synchronous()?.standby?;

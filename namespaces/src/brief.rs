@@ -17,7 +17,7 @@ impl Namespace {
         } else {
             parts.push("local".to_owned());
         }
-        if self.handover {
+        if self.pause.is_on() {
             parts.push("held".to_owned());
         }
         let days = self.retention.as_secs_f64() / 86_400.0;

@@ -4,15 +4,16 @@
 //! An operator writes [`DURABILITY_KEY`]. The active cluster writes [`SYNC_PHASE_KEY`] together with
 //! its failover version, so a forced failover ends the phase without another write.
 
+use std::{collections::HashMap, fmt};
+
 use proto_ids::{ClusterName, FailoverVersion};
 
-use crate::namespace::Namespace;
+use crate::{AUTOMATIC_FAILOVER_KEY, namespace::Namespace};
 
 /// The key whose value is `async`, or `sync:` and the two clusters. Only cluster admins may set it.
 pub const DURABILITY_KEY: &str = "meridian.durability";
 
-/// The key whose stored value is a [`SyncPhase`] and a failover version, and then the ids of the two
-/// databases that were compared, and the epoch of automatic failover. Colons separate them.
+/// The key whose stored value is a [`PhaseRecord`]. Only the server may set it.
 pub const SYNC_PHASE_KEY: &str = "meridian.syncPhase";
 
 /// How far a synchronous namespace is from its guarantee.
@@ -37,6 +38,27 @@ pub struct Synchronous<'a> {
     pub phase: SyncPhase,
 }
 
+/// The cluster ids of the two databases of a synchronous namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DatabasePair<'a>([&'a str; 2]);
+
+/// A phase as the active cluster stores it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PhaseRecord<'a> {
+    phase: SyncPhase,
+    /// The failover version under which it was reached. A later forced failover ends the phase.
+    version: FailoverVersion,
+    comparison: Option<Comparison<'a>>,
+}
+
+/// The comparison that found the standby complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Comparison<'a> {
+    databases: DatabasePair<'a>,
+    /// Set if it was made to arm automatic failover.
+    epoch: Option<&'a str>,
+}
+
 impl SyncPhase {
     /// Its name in the namespace's data.
     pub const fn name(self) -> &'static str {
@@ -46,10 +68,84 @@ impl SyncPhase {
             Self::Guaranteed => "guaranteed",
         }
     }
+}
 
-    /// The value of [`SYNC_PHASE_KEY`] for this phase, reached under `version`.
-    pub fn stored(self, version: FailoverVersion) -> String {
-        format!("{}:{version}", self.name())
+impl<'a> DatabasePair<'a> {
+    /// The order does not matter, so a switchover keeps the pair.
+    pub fn new(one: &'a str, other: &'a str) -> Self {
+        Self([one.min(other), one.max(other)])
+    }
+}
+
+impl<'a> PhaseRecord<'a> {
+    /// A phase that rests on no comparison.
+    pub fn new(phase: SyncPhase, version: FailoverVersion) -> Self {
+        Self {
+            phase,
+            version,
+            comparison: None,
+        }
+    }
+
+    /// The guarantee, after a comparison of these databases.
+    pub fn guaranteed(
+        version: FailoverVersion,
+        databases: DatabasePair<'a>,
+        epoch: Option<&'a str>,
+    ) -> Self {
+        Self {
+            phase: SyncPhase::Guaranteed,
+            version,
+            comparison: Some(Comparison { databases, epoch }),
+        }
+    }
+
+    /// Reads it from a namespace's stored data. Returns `None` if it is missing or malformed.
+    pub fn read(data: &'a HashMap<String, String>) -> Option<Self> {
+        let mut parts = data.get(SYNC_PHASE_KEY)?.split(':');
+        let name = parts.next()?;
+        let phases = [
+            SyncPhase::CatchingUp,
+            SyncPhase::Enforced,
+            SyncPhase::Guaranteed,
+        ];
+        let phase = phases.into_iter().find(|phase| phase.name() == name)?;
+        let version = FailoverVersion::new(parts.next()?.parse().ok()?);
+        let databases = parts.next().zip(parts.next());
+        let comparison = databases.map(|(one, other)| Comparison {
+            databases: DatabasePair::new(one, other),
+            epoch: parts.next(),
+        });
+        Some(Self {
+            phase,
+            version,
+            comparison,
+        })
+    }
+
+    /// The phase, even if a later forced failover has ended it.
+    pub fn phase(&self) -> SyncPhase {
+        self.phase
+    }
+
+    /// Returns the data of an update that stores it.
+    pub fn to_data(self) -> HashMap<String, String> {
+        [(SYNC_PHASE_KEY.to_owned(), self.to_string())].into()
+    }
+}
+
+/// The stored form: `PHASE:VERSION[:DATABASE:DATABASE[:EPOCH]]`.
+impl fmt::Display for PhaseRecord<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.phase.name(), self.version)?;
+        if let Some(Comparison { databases, epoch }) = self.comparison {
+            let DatabasePair([one, other]) = databases;
+            write!(f, ":{one}:{other}")?;
+            if let Some(epoch) = epoch {
+                write!(f, ":{epoch}")?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -84,18 +180,31 @@ impl Namespace {
         self.fenced_version == Some(version) && !self.is_held_since_restore()
     }
 
-    /// Returns the epoch for which the witness's register was or is being armed. Empty if none.
-    pub fn sync_epoch(&self) -> &str {
-        let stored = self.data.get(SYNC_PHASE_KEY);
-        stored.and_then(|text| text.split(':').nth(4)).unwrap_or("")
+    /// Returns the epoch for which the witness's register was or is being armed.
+    pub fn sync_epoch(&self) -> Option<&str> {
+        PhaseRecord::read(&self.data)?.comparison?.epoch
+    }
+
+    /// Whether the guarantee holds, and was reached with these databases.
+    pub fn is_guaranteed_with(&self, databases: DatabasePair<'_>) -> bool {
+        let comparison = PhaseRecord::read(&self.data).and_then(|record| record.comparison);
+        self.synchronous()
+            .is_some_and(|sync| sync.phase == SyncPhase::Guaranteed)
+            && comparison.is_some_and(|comparison| comparison.databases == databases)
+    }
+
+    /// Whether both rows have the same failover version, durability, phase and policy.
+    pub fn has_same_protection(&self, other: &Self) -> bool {
+        let keys = [DURABILITY_KEY, SYNC_PHASE_KEY, AUTOMATIC_FAILOVER_KEY];
+        self.failover_version == other.failover_version
+            && keys
+                .iter()
+                .all(|key| self.data.get(*key) == other.data.get(*key))
     }
 
     fn stored_phase(&self) -> Option<SyncPhase> {
-        let mut parts = self.data.get(SYNC_PHASE_KEY)?.split(':');
-        let (name, version) = (parts.next()?, parts.next()?);
-        let is_current = self.rewind_version.get() <= version.parse().ok()?;
-        let mut phases = [SyncPhase::Enforced, SyncPhase::Guaranteed].into_iter();
-        phases.find(|phase| is_current && phase.name() == name)
+        let record = PhaseRecord::read(&self.data)?;
+        (self.rewind_version <= record.version).then_some(record.phase)
     }
 }
 
@@ -145,6 +254,34 @@ mod tests {
             state(|n| n.clusters.retain(|c| c.as_str() != "east")),
             alone
         );
+    }
+
+    #[test]
+    fn a_phase_keeps_the_stored_form_of_earlier_releases() {
+        let version = FailoverVersion::new(12);
+        let databases = DatabasePair::new("b", "a");
+        for (record, text) in [
+            (
+                PhaseRecord::new(SyncPhase::CatchingUp, version),
+                "catching-up:12",
+            ),
+            (
+                PhaseRecord::new(SyncPhase::Enforced, version),
+                "enforced:12",
+            ),
+            (
+                PhaseRecord::guaranteed(version, databases, None),
+                "guaranteed:12:a:b",
+            ),
+            (
+                PhaseRecord::guaranteed(version, databases, Some("e1")),
+                "guaranteed:12:a:b:e1",
+            ),
+        ] {
+            let data = record.to_data();
+            assert_eq!(data[SYNC_PHASE_KEY], text);
+            assert_eq!(PhaseRecord::read(&data), Some(record));
+        }
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub mod limits;
 mod manager;
 mod message;
 mod namespace;
+mod pause;
 mod reconnect_timeout;
 mod reconnected_workers;
 mod record;
@@ -32,11 +33,14 @@ pub use automatic::Revoker;
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use deployment_records::DeploymentRecords;
-pub use durability::{DURABILITY_KEY, SYNC_PHASE_KEY, SyncPhase, Synchronous};
+pub use durability::{
+    DURABILITY_KEY, DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPhase, Synchronous,
+};
 pub use error::Refusal;
 pub use manager::{Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
+pub use pause::Pause;
 pub use reconnect_timeout::{RECONNECT_TIMEOUT_KEY, ReconnectTimeout, ReconnectWindow};
 pub use reconnected_workers::{ReconnectedWorkers, WorkerState};
 pub use record::RecordError;

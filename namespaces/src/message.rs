@@ -104,9 +104,10 @@ fn attributes(
         replication_config: Some(NamespaceReplicationConfig {
             active_cluster_name: namespace.active_cluster.to_string(),
             clusters: cluster_configs(namespace),
-            state: match namespace.handover {
-                true => ReplicationState::Unspecified as i32,
-                false => ReplicationState::Normal as i32,
+            state: if namespace.pause.is_on() {
+                ReplicationState::Unspecified as i32
+            } else {
+                ReplicationState::Normal as i32
             },
         }),
         config_version: namespace.config_version,
@@ -227,7 +228,7 @@ impl Namespace {
 
     /// Its clusters, in the form of the public API.
     pub fn replication_config(&self) -> NamespaceReplicationConfig {
-        let state = match (self.is_global, self.handover) {
+        let state = match (self.is_global, self.pause.is_on()) {
             (_, true) => ReplicationState::Handover,
             (true, false) => ReplicationState::Normal,
             (false, false) => ReplicationState::Unspecified,

@@ -18,7 +18,7 @@ use proto_messages::{
 };
 
 use crate::{
-    CallbackKeys, DeploymentRecords, SuspectVersions,
+    CallbackKeys, DeploymentRecords, Pause, SuspectVersions,
     rules::{ReplicatedDeletion, ShadowedEndpoints},
 };
 
@@ -60,14 +60,8 @@ pub struct Namespace {
     pub failover_notification_version: i64,
     /// The counter's value when the row was written last.
     pub notification_version: i64,
-    /// Whether writes are held back for a planned failover.
-    pub handover: bool,
-    /// When a hand-over that was not finished is undone; unset while there is none. Ending it takes a write,
-    /// so that of finishing and undoing exactly one happens.
-    pub handover_until: Timestamp,
-    /// Whether a detected rollback paused writes, so that the automatic recovery may resume them.
-    /// False after a declared restore, which only an operator ends. Not replicated.
-    pub held_by_rollback: bool,
+    /// Why its writes are paused in this cluster. Not replicated.
+    pub pause: Pause,
     /// The failover versions that its clusters may have used twice.
     pub suspect_versions: SuspectVersions,
     /// The highest failover version that was reached without a handover; 0 for none. Workers may have
@@ -171,7 +165,7 @@ impl Namespace {
     /// Whether it is held because this cluster's database was put back from a copy: until a failover has raised its
     /// version, nothing is written here.
     pub fn is_held_since_restore(&self) -> bool {
-        self.handover && self.handover_until == Timestamp::MAX
+        matches!(self.pause, Pause::Rollback { .. })
     }
 
     /// Whether it is active in this cluster, `here`, and paused because of a database rollback.
@@ -195,7 +189,7 @@ impl Namespace {
     /// Whether writes are paused for a planned failover, which drains replication. The pause after
     /// a restore or rollback does not.
     pub fn is_in_planned_handover(&self) -> bool {
-        self.handover && !self.is_held_since_restore()
+        matches!(self.pause, Pause::Handover { .. })
     }
 
     /// Whether this cluster may lack runs from before it had the namespace.

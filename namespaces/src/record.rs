@@ -19,6 +19,7 @@ use schema_store::namespace::NamespaceRecord;
 use crate::{
     deployment_records::{DeploymentRecords, RecordId},
     namespace::{Archival, Deletion, Namespace},
+    pause::StoredPause,
     rules::{ReplicatedDeletion, ShadowedEndpoints, settings, task_queue},
 };
 
@@ -165,6 +166,7 @@ impl Namespace {
 
     /// The row to store.
     pub fn to_record(&self) -> NamespaceRecord {
+        let pause = StoredPause::from(self.pause);
         let deployments = self.deployment_records.without_record(&self.deployments);
         let row = Row {
             info: Some(self.info()),
@@ -175,9 +177,9 @@ impl Namespace {
             failover_version: self.failover_version.get(),
             config_version: self.config_version,
             failover_notification_version: self.failover_notification_version,
-            handover: self.handover,
-            handover_until: self.handover_until.nanos(),
-            held_by_rollback: self.held_by_rollback,
+            handover: pause.handover,
+            handover_until: pause.handover_until.nanos(),
+            held_by_rollback: pause.held_by_rollback,
             suspect_versions: self.suspect_versions.to_wire(),
             rewind_version: self.rewind_version.get(),
             fenced_version: self.fenced_version.map(FailoverVersion::get),
@@ -232,9 +234,12 @@ impl Namespace {
             config_version: row.config_version,
             failover_notification_version: row.failover_notification_version,
             notification_version: record.notification_version,
-            handover: row.handover,
-            handover_until: Timestamp::from_nanos(row.handover_until),
-            held_by_rollback: row.held_by_rollback,
+            pause: StoredPause {
+                handover: row.handover,
+                handover_until: Timestamp::from_nanos(row.handover_until),
+                held_by_rollback: row.held_by_rollback,
+            }
+            .into(),
             suspect_versions: row.suspect_versions.into_iter().collect(),
             rewind_version: FailoverVersion::new(row.rewind_version),
             fenced_version: row.fenced_version.map(FailoverVersion::new),
@@ -309,9 +314,9 @@ mod tests {
             config_version: 3,
             failover_notification_version: 7,
             notification_version: 9,
-            handover: true,
-            handover_until: Timestamp::from_millis(5),
-            held_by_rollback: true,
+            pause: crate::Pause::Handover {
+                until: Timestamp::from_millis(5),
+            },
             suspect_versions: [("west".to_owned(), 101)].into_iter().collect(),
             rewind_version: FailoverVersion::new(102),
             fenced_version: Some(FailoverVersion::new(101)),

@@ -41,7 +41,7 @@ impl Namespace {
             WriteRight::PausedAfterRollback
         } else if host.awaits_peers {
             WriteRight::AwaitingPeers
-        } else if self.handover || host.is_frozen {
+        } else if self.pause.is_on() || host.is_frozen {
             WriteRight::Handover
         } else if host.awaits_standby {
             WriteRight::AwaitingStandby
@@ -56,6 +56,7 @@ mod tests {
     use proto_ids::Timestamp;
 
     use super::{WriteRight::*, *};
+    use crate::Pause;
 
     #[test]
     fn each_reason_appears_when_the_ones_before_it_are_gone() {
@@ -63,8 +64,9 @@ mod tests {
         let mut namespace = Namespace {
             is_global: true,
             active_cluster: "east".into(),
-            handover: true,
-            handover_until: Timestamp::MAX,
+            pause: Pause::Rollback {
+                resumes_itself: false,
+            },
             ..Default::default()
         };
         let mut host = HostView {
@@ -75,10 +77,12 @@ mod tests {
         let reasons: [(WriteRight, Remove); 7] = [
             (Standby, |n, _| n.active_cluster = "west".into()),
             (PausedAfterRollback, |n, _| {
-                n.handover_until = Timestamp::ZERO
+                n.pause = Pause::Handover {
+                    until: Timestamp::ZERO,
+                }
             }),
             (AwaitingPeers, |_, host| host.awaits_peers = false),
-            (Handover, |n, _| n.handover = false),
+            (Handover, |n, _| n.pause = Pause::None),
             (Handover, |_, host| host.is_frozen = false),
             (AwaitingStandby, |_, host| host.awaits_standby = false),
             (Granted, |_, _| ()),

@@ -270,7 +270,7 @@ impl RecoveryDeps {
             self.guard.clusters.current_name(),
             self.guard.registry.all(),
         );
-        all.retain(|namespace| namespace.held_by_rollback && namespace.is_paused_in(&here));
+        all.retain(|namespace| namespace.pause.resumes_itself() && namespace.is_paused_in(&here));
         Ok(all)
     }
 

@@ -29,10 +29,13 @@ async fn reconcile(deps: &WorkerDeps) -> Duration {
     let now = Timestamp::from_nanos(deps.clock.now_nanos());
     let mut pause = PERIOD;
     for namespace in deps.registry.all() {
-        if !namespace.handover || !namespace.is_active_in(&here) {
+        let namespaces::Pause::Handover { until } = namespace.pause else {
+            continue;
+        };
+        if !namespace.is_active_in(&here) {
             continue;
         }
-        let left = namespace.handover_until.since(now);
+        let left = until.since(now);
         if left.is_zero() {
             undo(deps, &namespace).await;
         } else {

@@ -50,7 +50,7 @@ impl Manager {
         namespace.callback_keys.is_empty()
             && !namespace.is_deleted()
             // A write during a handover would roll the switchover back.
-            && !namespace.handover
+            && !namespace.pause.is_on()
             // The write is published. A standby's record may be left over from a deletion under
             // release 0.2.0, which kept no tombstone, and would register the namespace again.
             && (!namespace.is_global || namespace.is_active_in(&clusters.current_name()))

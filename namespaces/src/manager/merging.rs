@@ -62,7 +62,7 @@ impl Manager {
     ) -> Result<Write, Refusal> {
         let before = self.get_by_id(id).await?;
         // Any change would make the flip fail.
-        if before.handover && before.is_partial() && !before.is_held_since_restore() {
+        if before.is_in_planned_handover() && before.is_partial() {
             let text = format!("namespace {} is being switched over", before.name);
             return Err(Refusal::Precondition(text));
         }

@@ -115,7 +115,7 @@ impl Manager {
     async fn written(&self, namespace: Namespace, version: i64) -> Changed {
         tracing::info!(namespace = %namespace.name, active_cluster = %namespace.active_cluster,
             failover_version = %namespace.failover_version, config_version = namespace.config_version,
-            handover = namespace.handover, "namespace stored");
+            handover = namespace.pause.is_on(), "namespace stored");
         if let Err(error) = self.0.registry.apply_write(&namespace, version).await {
             tracing::warn!(%error, "cannot refresh the namespace registry after a write");
         }

@@ -5,7 +5,7 @@ use proto_ids::ClusterName;
 
 use crate::{
     REPLICATION_PAUSE_KEY,
-    durability::{DURABILITY_KEY, SYNC_PHASE_KEY, SyncPhase},
+    durability::{DURABILITY_KEY, PhaseRecord, SyncPhase},
     error::Refusal,
     namespace::Namespace,
 };
@@ -32,8 +32,8 @@ pub(super) fn apply(
             None => wanted,
         };
         if Some(&complete) != stored.as_ref() {
-            let phase = SyncPhase::CatchingUp.stored(after.failover_version);
-            after.data.insert(SYNC_PHASE_KEY.to_owned(), phase);
+            let record = PhaseRecord::new(SyncPhase::CatchingUp, after.failover_version);
+            after.data.extend(record.to_data());
         }
         after.data.insert(DURABILITY_KEY.to_owned(), complete);
     }
@@ -49,8 +49,8 @@ pub(super) fn apply(
         && after.active_cluster == before.active_cluster
         && after.failover_version != before.failover_version
     {
-        let phase = SyncPhase::Enforced.stored(after.failover_version);
-        after.data.insert(SYNC_PHASE_KEY.to_owned(), phase);
+        let record = PhaseRecord::new(SyncPhase::Enforced, after.failover_version);
+        after.data.extend(record.to_data());
     }
     if value(before, REPLICATION_PAUSE_KEY) != value(after, REPLICATION_PAUSE_KEY) {
         return Err(Refusal::Precondition(format!(
@@ -108,6 +108,7 @@ fn standby_for(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::SYNC_PHASE_KEY;
 
     fn namespace(clusters: &[&str]) -> Namespace {
         Namespace {
@@ -168,8 +169,9 @@ mod tests {
     #[test]
     fn responses_still_wait_when_a_restored_cluster_resumes() {
         let before = Namespace {
-            handover: true,
-            handover_until: proto_ids::Timestamp::MAX,
+            pause: crate::Pause::Rollback {
+                resumes_itself: false,
+            },
             ..guaranteed()
         };
         let mut after = Namespace {

@@ -1,11 +1,12 @@
 //! Making another cluster the active one.
 
 use proto_ids::{
-    ClusterName, FailoverVersion, Timestamp,
+    ClusterName, FailoverVersion,
     mutant::{self, Mutant},
 };
 
 use crate::{
+    Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{change::Stamp, directory::Topology},
@@ -30,9 +31,7 @@ pub(crate) fn fail_over(
         namespace.failover_version = FailoverVersion::new(namespace.failover_version.get() + 1);
     }
     namespace.active_cluster = to.clone();
-    namespace.handover = false;
-    namespace.handover_until = Timestamp::ZERO;
-    namespace.held_by_rollback = false;
+    namespace.pause = Pause::None;
     raise(topology, namespace, stamp)?;
     if moved {
         remember(namespace, stamp);

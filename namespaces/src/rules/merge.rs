@@ -19,6 +19,7 @@ use proto_messages::{
 use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use crate::{
+    Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{
@@ -289,10 +290,13 @@ impl<'a> Message<'a> {
     fn apply_failover(&self, namespace: &mut Namespace) {
         namespace.fenced_version = None;
         namespace.active_cluster = self.replication.active_cluster_name.as_str().into();
-        namespace.handover = self.replication.state() == ReplicationState::Handover;
-        if !namespace.handover {
-            namespace.handover_until = Timestamp::ZERO;
-            namespace.held_by_rollback = false;
+        // Only Temporal reports a handover. It has no deadline, so it counts as overdue.
+        if self.replication.state() != ReplicationState::Handover {
+            namespace.pause = Pause::None;
+        } else if !namespace.pause.is_on() {
+            namespace.pause = Pause::Handover {
+                until: Timestamp::ZERO,
+            };
         }
         namespace.failover_version = FailoverVersion::new(self.task.failover_version);
         namespace.failover_history = self

@@ -16,6 +16,7 @@ use proto_messages::{
 };
 
 use crate::{
+    Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{
@@ -88,7 +89,7 @@ pub fn update(
     stamp: Stamp,
 ) -> Result<Option<Change>, Refusal> {
     let expected = &wanted.replication;
-    let handover = before.handover.then_some(before.handover_until);
+    let handover = before.pause.deadline();
     if (expected.expected_version).is_some_and(|version| version != before.notification_version)
         || (expected.expected_handover).is_some_and(|until| Some(until) != handover)
     {
@@ -136,16 +137,15 @@ pub fn update(
     crate::reconnect_timeout::check(topology, Some(before), &after)?;
     if let Some(hold) = wanted.replication.handover
         && !fails_over
-        && hold != after.handover
+        && hold != after.pause.is_on()
     {
-        if hold {
+        after.pause = if hold {
             handover::check(&after)?;
-        }
-        after.handover = hold;
-        let hold_for = wanted.replication.hold_for.unwrap_or(HANDOVER_MAX);
-        after.handover_until = match hold {
-            true => stamp.now.plus(hold_for.min(HANDOVER_MAX)),
-            false => Timestamp::ZERO,
+            let hold_for = wanted.replication.hold_for.unwrap_or(HANDOVER_MAX);
+            let until = stamp.now.plus(hold_for.min(HANDOVER_MAX));
+            Pause::Handover { until }
+        } else {
+            Pause::None
         };
     }
     if before.is_global && fails_over && differs(before, &after) {
@@ -210,8 +210,7 @@ fn differs(before: &Namespace, after: &Namespace) -> bool {
         failover_version: before.failover_version,
         failover_notification_version: before.failover_notification_version,
         failover_history: before.failover_history.clone(),
-        handover: before.handover,
-        handover_until: before.handover_until,
+        pause: before.pause,
         ..after.clone()
     };
     neutral != *before
@@ -226,7 +225,7 @@ fn describe(after: &mut Namespace, wanted: &Update, fails_over: bool) -> Result<
     }
     after.data.extend(wanted.data.clone());
     if wanted.state != NamespaceState::Unspecified && wanted.state as i32 != after.state {
-        if after.handover && !fails_over {
+        if after.pause.is_on() && !fails_over {
             return Err(Refusal::invalid(
                 "cannot update namespace state while its replication state in handover",
             ));

@@ -224,7 +224,7 @@ async fn a_cluster_that_was_put_back_holds_what_others_have_and_has_a_new_id() {
             ..Default::default()
         });
         let after = west.manager.update(&made.name, failed_over).await.unwrap();
-        assert!(!after.handover);
+        assert!(!after.pause.is_on());
         assert!(after.failover_version > made.failover_version);
         if done.is_ok() {
             break;
@@ -263,7 +263,7 @@ async fn a_switchover_broken_off_between_hold_and_flip_leaves_one_side() {
         let late = west.manager.update(&made.name, flip).await;
         assert!(late.is_err(), "{late:?}");
         let now = west.manager.get(&made.name).await.unwrap();
-        assert!(!now.handover);
+        assert!(!now.pause.is_on());
         let (active, version) = if flips { ("east", 2) } else { ("west", 1) };
         assert_eq!(now.active_cluster.as_str(), active);
         assert_eq!(now.failover_version.get(), version);

@@ -81,7 +81,7 @@ async fn a_later_rollback_leaves_a_declared_restore_to_the_operator() {
     let may_resume = async |host: &Cluster| {
         let namespace = host.manager.get(&"orders".into()).await.unwrap();
         assert!(namespace.is_held_since_restore());
-        namespace.held_by_rollback
+        namespace.pause.resumes_itself()
     };
     west.registry.epoch().suspect(0, "lost".to_owned());
     sync(&west).await;
@@ -112,7 +112,7 @@ async fn a_restored_standby_pauses_a_namespace_that_turns_out_to_be_active_in_it
     fail_over(&west, "east").await;
     pull(&west, &east, pulled).await;
     let namespace = east.manager.get(&"orders".into()).await.unwrap();
-    assert!(is_held(&east) && !namespace.held_by_rollback);
+    assert!(is_held(&east) && !namespace.pause.resumes_itself());
     let recovery = east.clusters.current().recovery([&*namespace]).unwrap();
     assert_eq!(recovery.paused_namespaces, ["orders"]);
 }

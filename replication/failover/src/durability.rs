@@ -11,12 +11,11 @@ use cluster_membership::{Membership, Role};
 use cluster_runtime::{TaskKind, Tasks};
 use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::{
-    Clusters, DURABILITY_KEY, Namespace, SYNC_PHASE_KEY, SyncPhase,
+    Clusters, DatabasePair, Namespace, PhaseRecord, SyncPhase,
     rules::{ReplicationChange, Update},
 };
 use proto_replication::meridian::replication::v1::AwaitConfirmationRequest;
 use replication_verify::completeness::{self, Check, Purpose};
-use replication_witness_rules::POLICY_KEY;
 
 use crate::{context::FailoverDeps, switchover::Switchovers};
 
@@ -52,7 +51,7 @@ async fn run(deps: Arc<FailoverDeps>, membership: Membership) {
         let ring = membership.ring(Role::Frontend);
         unfinished.retain(|namespace| {
             let owner = ring.owner(&format!("durability/{}", namespace.id));
-            !namespace.handover && owner.is_some_and(|owner| membership.is_me(owner))
+            !namespace.pause.is_on() && owner.is_some_and(|owner| membership.is_me(owner))
         });
         let attempts = Vec::from_iter(unfinished.into_iter().map(|n| attempt(deps.cluster(), n)));
         let attempts = stream::iter(attempts).buffer_unordered(CONCURRENT_NAMESPACES);
@@ -63,22 +62,28 @@ async fn run(deps: Arc<FailoverDeps>, membership: Membership) {
 
 /// Whether the guarantee was reached with the databases that both clusters have now.
 pub(crate) fn is_verified(clusters: &Clusters, namespace: &Namespace) -> bool {
-    let phase = namespace.synchronous().map(|sync| sync.phase);
-    let stored = namespace.data.get(SYNC_PHASE_KEY);
-    phase == Some(SyncPhase::Guaranteed)
-        && stored.is_some_and(|stored| stored.contains(&database_ids(clusters, namespace)))
+    Databases::of(clusters, namespace).is_some_and(|ids| namespace.is_guaranteed_with(ids.pair()))
 }
 
-/// The part of the stored phase that names the databases. It is the same after a switchover.
-fn database_ids(clusters: &Clusters, namespace: &Namespace) -> String {
-    let standby = namespace.synchronous().and_then(|sync| sync.standby);
-    let standby = standby.and_then(|name| clusters.get(name));
-    let mut ids = [
-        clusters.current().cluster_id.clone(),
-        standby.map(|s| s.cluster_id.clone()).unwrap_or_default(),
-    ];
-    ids.sort();
-    format!(":{}", ids.join(":"))
+/// The ids of the databases of this cluster and of the standby.
+struct Databases {
+    own: String,
+    standby: String,
+}
+
+impl Databases {
+    /// Returns `None` if the namespace has no standby that is in the cluster directory.
+    fn of(clusters: &Clusters, namespace: &Namespace) -> Option<Self> {
+        let standby = clusters.get(namespace.synchronous()?.standby?)?;
+        Some(Self {
+            own: clusters.current().cluster_id.clone(),
+            standby: standby.cluster_id.clone(),
+        })
+    }
+
+    fn pair(&self) -> DatabasePair<'_> {
+        DatabasePair::new(&self.own, &self.standby)
+    }
 }
 
 async fn attempt(cluster: &Switchovers, namespace: Arc<Namespace>) {
@@ -91,9 +96,9 @@ async fn attempt(cluster: &Switchovers, namespace: Arc<Namespace>) {
 async fn try_advance(cluster: &Switchovers, mut namespace: Arc<Namespace>) -> Result<(), String> {
     let sync = namespace.synchronous().ok_or("it is asynchronous")?;
     let standby = sync.standby.ok_or("it has no standby")?.clone();
-    let databases = database_ids(&cluster.clusters, &namespace);
+    let databases = Databases::of(&cluster.clusters, &namespace).ok_or("its standby is unknown")?;
     if sync.phase == SyncPhase::Guaranteed {
-        namespace = store_phase(cluster, &namespace, SyncPhase::Enforced, "").await?;
+        namespace = store_enforced(cluster, &namespace).await?;
     }
     // Before the comparison, because it is cheap, and fails while the standby is down.
     await_confirmation(cluster, &namespace).await?;
@@ -107,15 +112,15 @@ async fn try_advance(cluster: &Switchovers, mut namespace: Arc<Namespace>) -> Re
 async fn advance(
     cluster: &Switchovers,
     namespace: &Arc<Namespace>,
-    databases: &str,
+    databases: &Databases,
     check: &mut Check,
 ) -> Result<(), String> {
     compare(cluster, check).await?;
-    let enforced = store_phase(cluster, namespace, SyncPhase::Enforced, "").await?;
+    let enforced = store_enforced(cluster, namespace).await?;
     await_confirmation(cluster, &enforced).await?;
     check_complete(check).await?;
-    let guaranteed = store_phase(cluster, &enforced, SyncPhase::Guaranteed, databases).await;
-    guaranteed.map(drop)
+    let guaranteed = PhaseRecord::guaranteed(enforced.failover_version, databases.pair(), None);
+    store_phase(cluster, &enforced, guaranteed).await.map(drop)
 }
 
 /// Compares the runs of a guaranteed namespace again, and stores a new epoch with its phase.
@@ -125,7 +130,7 @@ pub(crate) async fn begin_epoch(
     epoch: &str,
 ) -> Result<Arc<Namespace>, String> {
     let standby = namespace.confirming_standby().ok_or("it has no standby")?;
-    let suffix = format!("{}:{epoch}", database_ids(&cluster.clusters, namespace));
+    let databases = Databases::of(&cluster.clusters, namespace).ok_or("its standby is unknown")?;
     unchanged(cluster, namespace).await?;
     await_confirmation(cluster, namespace).await?;
     let (shards, remotes) = (cluster.shards.clone(), cluster.remotes.clone());
@@ -139,7 +144,8 @@ pub(crate) async fn begin_epoch(
     let compared = compare(cluster, &mut check).await;
     check.end().await;
     compared?;
-    store_phase(cluster, namespace, SyncPhase::Guaranteed, &suffix).await
+    let record = PhaseRecord::guaranteed(namespace.failover_version, databases.pair(), Some(epoch));
+    store_phase(cluster, namespace, record).await
 }
 
 async fn compare(cluster: &Switchovers, check: &mut Check) -> Result<(), String> {
@@ -186,27 +192,30 @@ pub(crate) async fn unchanged(
 ) -> Result<Arc<Namespace>, String> {
     let stored = cluster.manager.get_by_id(&known.id).await;
     let stored = stored.map_err(|refusal| refusal.to_string())?;
-    let keys = [DURABILITY_KEY, SYNC_PHASE_KEY, POLICY_KEY];
-    let is_same = stored.failover_version == known.failover_version
-        && keys
-            .iter()
-            .all(|key| stored.data.get(*key) == known.data.get(*key));
-    (is_same.then_some(stored)).ok_or_else(|| "the namespace has changed".to_owned())
+    if stored.has_same_protection(known) {
+        Ok(stored)
+    } else {
+        Err("the namespace has changed".to_owned())
+    }
+}
+
+async fn store_enforced(
+    cluster: &Switchovers,
+    known: &Namespace,
+) -> Result<Arc<Namespace>, String> {
+    let record = PhaseRecord::new(SyncPhase::Enforced, known.failover_version);
+    store_phase(cluster, known, record).await
 }
 
 async fn store_phase(
     cluster: &Switchovers,
     known: &Namespace,
-    phase: SyncPhase,
-    suffix: &str,
+    record: PhaseRecord<'_>,
 ) -> Result<Arc<Namespace>, String> {
+    let phase = record.phase();
     let stored = unchanged(cluster, known).await?;
     let wanted = Update {
-        data: [(
-            SYNC_PHASE_KEY.to_owned(),
-            phase.stored(stored.failover_version) + suffix,
-        )]
-        .into(),
+        data: record.to_data(),
         replication: ReplicationChange {
             expected_version: Some(stored.notification_version),
             ..Default::default()

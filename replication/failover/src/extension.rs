@@ -465,10 +465,10 @@ impl ReplicationExtensionService for Extension {
             .await?;
         let id = NamespaceId::new(request.into_inner().namespace_id);
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(id.as_str()))?;
-        let handoff = namespace.handover.then(|| Handoff {
+        let handoff = namespace.pause.deadline().map(|deadline| Handoff {
             namespace_id: id.to_string(),
             from_cluster: namespace.active_cluster.to_string(),
-            deadline: Some(time::to_proto(namespace.handover_until)),
+            deadline: Some(time::to_proto(deadline)),
             failover_version: namespace.failover_version.get(),
             ..Default::default()
         });

@@ -189,7 +189,7 @@ impl Switchovers {
         if let Some(recovery) = self.clusters.current().recovery([namespace]) {
             return Err(status::failed_precondition(recovery.description));
         }
-        if namespace.handover {
+        if namespace.pause.is_on() {
             return Err(status::failed_precondition(format!(
                 "namespace {} is already in handover; wait for the running switchover to end",
                 namespace.name

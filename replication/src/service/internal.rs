@@ -193,7 +193,7 @@ impl ReplicationApplyService for ReplicationHost {
         result.map_err(status::shard)?;
         // Frozen implies held: without the stored hold nothing would keep a later owner from writing.
         let held = self.deps.registry.by_id(&namespace_id);
-        if !held.is_some_and(|namespace| namespace.handover) {
+        if !held.is_some_and(|namespace| namespace.pause.is_on()) {
             shards.unfreeze(&namespace_id);
             return Err(cluster_rpc::status::failed_precondition(format!(
                 "cannot pause writes: namespace {namespace_id} is not in the handover state"

@@ -39,7 +39,9 @@ pub async fn reload_and_run_tasks(cluster: &Cluster) {
 
 fn pause(cluster: &Cluster, active: &str, version: i64) {
     cluster.registry.set(vec![Namespace {
-        handover: true,
+        pause: namespaces::Pause::Handover {
+            until: Default::default(),
+        },
         ..namespace(active, version)
     }]);
 }

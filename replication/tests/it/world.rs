@@ -361,7 +361,9 @@ impl World {
     /// Holds writes back in west, as what is stored says and as a barrier.
     pub async fn hold(&self) {
         let held = Namespace {
-            handover: true,
+            pause: namespaces::Pause::Handover {
+                until: Default::default(),
+            },
             ..namespace("west", 1)
         };
         self.west.registry.set(vec![held]);

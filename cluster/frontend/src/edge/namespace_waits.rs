@@ -67,7 +67,7 @@ impl Host {
             let is_in_handover = self
                 .registry
                 .by_id(&namespace.id)
-                .is_some_and(|n| n.handover);
+                .is_some_and(|n| n.pause.is_on());
             if !is_in_handover {
                 return Ok(());
             }

@@ -96,7 +96,7 @@ impl Host {
                 .allows(row.forwarded, &self.settings, namespace.name.as_str());
         let current = self.clusters.current_name();
         // Only a replicated namespace can make a second attempt necessary.
-        if !namespace.is_replicated() && !namespace.handover {
+        if !namespace.is_replicated() && !namespace.pause.is_on() {
             let call = self.call(incoming, row, namespace);
             return match self.serve_long_poll(&call, rpc, false, true).await {
                 Ended::Answered(answered) => answered,

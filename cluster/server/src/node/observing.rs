@@ -266,8 +266,8 @@ impl NamespaceMetrics {
                     |gauge: &IntGaugeVec, value| gauge.with_label_values(&labels).set(value);
                 gauge(&self.active, i64::from(namespace.is_active_in(&here)));
                 gauge(&self.version, namespace.failover_version.get());
-                gauge(&self.held, i64::from(namespace.handover));
-                if namespace.handover {
+                gauge(&self.held, i64::from(namespace.pause.is_on()));
+                if namespace.pause.is_on() {
                     since
                         .entry(namespace.id.clone())
                         .or_insert_with(Instant::now);

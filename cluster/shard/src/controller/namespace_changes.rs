@@ -84,7 +84,7 @@ impl Shards {
             let now: HashMap<_, _> = registry
                 .all()
                 .into_iter()
-                .map(|n| (n.id.clone(), (n.failover_version, n.handover)))
+                .map(|n| (n.id.clone(), (n.failover_version, n.pause.is_on())))
                 .collect();
             for shard in self.owned() {
                 shard.wake_namespaces(|id| {

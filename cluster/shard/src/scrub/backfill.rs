@@ -21,7 +21,7 @@ pub(super) async fn store(shard: &Shard, scrubbed: &MutableState) -> Result<(), 
     let (host, key) = (&shard.0.host, &scrubbed.key);
     // A switchover waits until runs stop changing.
     let namespace = host.deps.registry.by_id(&key.namespace_id);
-    let is_writable = namespace.is_some_and(|n| n.is_replicated() && !n.handover);
+    let is_writable = namespace.is_some_and(|n| n.is_replicated() && !n.pause.is_on());
     if !is_writable || host.deps.clusters.format_level() < FormatLevel::V3 {
         return Ok(());
     }

@@ -134,7 +134,9 @@ async fn shards_follow_the_ring() {
 /// Stores that the namespace is held back for a hand-over, as a switchover does first.
 async fn hold(base: &Store) {
     let held = Namespace {
-        handover: true,
+        pause: namespaces::Pause::Handover {
+            until: Default::default(),
+        },
         ..replicated("a")
     };
     let version = base.namespace.namespace_version().await.unwrap();

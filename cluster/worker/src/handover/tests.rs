@@ -33,7 +33,11 @@ async fn a_hold_nobody_finished_ends_at_its_deadline_and_not_before() {
         ..Default::default()
     };
     manager.update(&name, hold).await.expect("hold");
-    let held = || async { Arc::unwrap_or_clone(manager.get(&name).await.expect("get")).handover };
+    let held = || async {
+        Arc::unwrap_or_clone(manager.get(&name).await.expect("get"))
+            .pause
+            .is_on()
+    };
 
     reconcile(&deps).await;
     assert!(held().await, "the deadline is ahead");

@@ -1,9 +1,10 @@
 //! What a rollback changes in a namespace's record. These rules are pure.
 
-use proto_ids::{ClusterName, Timestamp};
+use proto_ids::ClusterName;
 
 use super::state::Rollback;
 use crate::{
+    Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{Stamp, Topology, failover::fail_over},
@@ -20,10 +21,10 @@ pub(super) fn pause(topology: &Topology, rollback: &Rollback, namespace: &mut Na
     if !namespace.is_active_in(here) {
         return;
     }
-    let awaits_operator = namespace.is_held_since_restore() && !namespace.held_by_rollback;
-    namespace.held_by_rollback = !awaits_operator && !rollback.needs_failover;
-    namespace.handover = true;
-    namespace.handover_until = Timestamp::MAX;
+    let awaits_operator = namespace.is_held_since_restore() && !namespace.pause.resumes_itself();
+    namespace.pause = Pause::Rollback {
+        resumes_itself: !awaits_operator && !rollback.needs_failover,
+    };
     // A Temporal cluster would never clear the mark.
     let is_meridian_peer = |name: &&ClusterName| {
         let known = topology.clusters.get(*name);
@@ -53,6 +54,8 @@ pub(super) fn rejoin(
         // It may have been resumed here, and then lost to a peer's higher version.
         pause(topology, rollback, namespace);
     }
-    namespace.held_by_rollback &= !rollback.needs_failover;
+    if let Pause::Rollback { resumes_itself } = &mut namespace.pause {
+        *resumes_itself &= !rollback.needs_failover;
+    }
     Ok(())
 }

@@ -188,7 +188,7 @@ impl Rollback {
 
 #[cfg(test)]
 mod tests {
-    use proto_ids::{FailoverVersion, Timestamp};
+    use proto_ids::FailoverVersion;
 
     use super::{Stage::*, *};
 
@@ -199,8 +199,13 @@ mod tests {
             clusters: vec!["west".into(), "east".into()],
             active_cluster: active.into(),
             failover_version: FailoverVersion::new(version),
-            handover: version == 1,
-            handover_until: Timestamp::MAX,
+            pause: if version == 1 {
+                crate::Pause::Rollback {
+                    resumes_itself: false,
+                }
+            } else {
+                crate::Pause::None
+            },
             suspect_versions: [("west".to_owned(), 1)].into_iter().collect(),
             ..Default::default()
         })

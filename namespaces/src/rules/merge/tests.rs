@@ -33,7 +33,7 @@ fn shared(namespace: &Namespace) -> Namespace {
     Namespace {
         notification_version: 0,
         failover_notification_version: 0,
-        handover: false,
+        pause: Pause::None,
         lacks_past_of: None,
         deposed_at: Timestamp::ZERO,
         ..namespace.clone()
@@ -224,14 +224,16 @@ fn a_message_without_its_parts_is_refused() {
 #[test]
 fn a_handover_elsewhere_is_not_one_here() {
     let held = Namespace {
-        handover: true,
+        pause: Pause::Handover {
+            until: Timestamp::ZERO,
+        },
         config_version: 1,
         ..samples::global("west")
     };
     let Merge::Update(after) = receive(Some(&samples::global("west")), &task(&held, Update)) else {
         panic!()
     };
-    assert!(!after.handover);
+    assert!(!after.pause.is_on());
 }
 
 fn there(here: &str) -> &'static str {
@@ -356,7 +358,9 @@ fn only_a_failover_without_a_handover_raises_the_rewind_version() {
     };
     let forced = to_east(&samples::global("west"));
     let planned = to_east(&Namespace {
-        handover: true,
+        pause: Pause::Handover {
+            until: Timestamp::ZERO,
+        },
         ..samples::global("west")
     });
     assert_eq!(received(task(&forced, Update)), 2);

@@ -80,13 +80,13 @@ fn failing_over_there_and_back() {
 #[test]
 fn naming_the_active_cluster_keeps_the_version_and_ends_handover() {
     let held = apply(&samples::global("west"), hold(true)).namespace;
-    assert!(held.handover);
+    assert!(held.pause.is_on());
     let after = apply(&held, to("west")).namespace;
-    assert!(!after.handover);
+    assert!(!after.pause.is_on());
     assert_eq!(after.failover_version.get(), 1);
     assert!(after.failover_history.is_empty());
     let over = apply(&held, to("east")).namespace;
-    assert!(!over.handover);
+    assert!(!over.pause.is_on());
     assert_eq!(over.failover_version.get(), 2);
 }
 
@@ -111,7 +111,7 @@ fn handover_has_conditions() {
         ..Default::default()
     };
     assert!(refuse(&held, deprecated).contains("replication state"));
-    assert!(!apply(&held, hold(false)).namespace.handover);
+    assert!(!apply(&held, hold(false)).namespace.pause.is_on());
 }
 
 #[test]
@@ -271,14 +271,15 @@ fn states_only_go_down() {
 #[test]
 fn a_hold_since_a_restore_ends_with_a_higher_version_only() {
     let mut restored = samples::global("west");
-    restored.handover = true;
-    restored.handover_until = Timestamp::MAX;
+    restored.pause = Pause::Rollback {
+        resumes_itself: false,
+    };
     assert!(refuse(&restored, hold(false)).contains("restored from a backup"));
     assert!(refuse(&restored, hold(true)).contains("restored from a backup"));
     let own = restored.active_cluster.clone();
     let before = restored.failover_version;
     let here = apply(&restored, to(own.as_str()));
-    assert!(!here.namespace.handover && here.namespace.failover_version > before);
+    assert!(!here.namespace.pause.is_on() && here.namespace.failover_version > before);
     assert_eq!(here.namespace.active_cluster, own);
     assert!(here.publish.is_some(), "the others hear of it");
     let other = if own.as_str() == "west" {
@@ -287,6 +288,6 @@ fn a_hold_since_a_restore_ends_with_a_higher_version_only() {
         "west"
     };
     let there = apply(&restored, to(other)).namespace;
-    assert!(!there.handover && there.failover_version > before);
+    assert!(!there.pause.is_on() && there.failover_version > before);
     assert_eq!(there.active_cluster.as_str(), other);
 }

@@ -217,7 +217,7 @@ impl Controller {
             let failure = failure.unwrap_or_else(|| format!("{peer} was down"));
             match decide(&member.row(), &evidence) {
                 Step::Rest | Step::Wait(_) => {}
-                Step::Arm(_) if member.namespace.handover => {}
+                Step::Arm(_) if member.namespace.pause.is_on() => {}
                 Step::Arm(register) => self.arm(member, read, register),
                 Step::Write(register) if register.state == State::InSync => {
                     writes.push((read, register))

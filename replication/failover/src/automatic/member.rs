@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use namespaces::{Clusters, Namespace, SyncPhase};
 use proto_ids::{ClusterName, Timestamp};
-use replication_witness_rules::{POLICY_KEY, Phase, Policy, Row};
+use replication_witness_rules::{Phase, Policy, Row};
 
 /// A namespace whose synchronous pair includes this cluster.
 #[derive(Clone)]
@@ -60,12 +60,8 @@ impl Member {
             version: self.namespace.failover_version.get(),
             next_version: self.next_version,
             phase: self.phase,
-            epoch: self.namespace.sync_epoch(),
-            policy: self
-                .namespace
-                .data
-                .get(POLICY_KEY)
-                .map_or("", String::as_str),
+            epoch: self.namespace.sync_epoch().unwrap_or_default(),
+            policy: self.namespace.stored_policy().unwrap_or_default(),
             may_continue_alone: !self.policy.waits,
         }
     }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use namespaces::{
-    SYNC_PHASE_KEY, SyncPhase,
+    PhaseRecord, SyncPhase,
     rules::{ReplicationChange, Update},
 };
 use proto_failover::meridian::failover::v1::{OperationKind, Outcome, StartOperationRequest};
@@ -52,7 +52,7 @@ pub(super) async fn arm(
             let theirs = theirs.map(tonic::Response::into_inner).unwrap_or_default();
             let data = theirs.info.unwrap_or_default().data;
             if theirs.failover_version == stored.failover_version.get()
-                && data.get(SYNC_PHASE_KEY) == stored.data.get(SYNC_PHASE_KEY)
+                && PhaseRecord::read(&data) == PhaseRecord::read(&stored.data)
             {
                 return;
             }
@@ -84,8 +84,7 @@ pub(super) async fn store(
         ..Default::default()
     };
     let action = if member.is_active() {
-        let phase = SyncPhase::CatchingUp.stored(known.failover_version);
-        update.data.insert(SYNC_PHASE_KEY.to_owned(), phase);
+        update.data = PhaseRecord::new(SyncPhase::CatchingUp, known.failover_version).to_data();
         "ContinueAlone"
     } else {
         update.replication.active_cluster = member.here.clone();

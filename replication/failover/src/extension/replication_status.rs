@@ -51,7 +51,7 @@ impl Extension {
     /// Names only the namespaces that the caller may see.
     fn recovery(&self, request: &Request<GetReplicationStatusRequest>) -> Option<DatabaseRecovery> {
         let mut paused = self.0.registry.all();
-        paused.retain(|n| n.handover && self.check_peer(request, Some(n)).is_ok());
+        paused.retain(|n| n.pause.is_on() && self.check_peer(request, Some(n)).is_ok());
         let own = self.0.switchovers.clusters.current();
         own.recovery(paused.iter().map(AsRef::as_ref))
     }

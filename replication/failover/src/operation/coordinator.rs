@@ -40,7 +40,7 @@ pub(crate) async fn start(
         return repeat(&context, &id, request).await;
     }
     // A forced failover to the active cluster ends its handover.
-    if !(request.kind() == OperationKind::Forced && namespace.handover) {
+    if !(request.kind() == OperationKind::Forced && namespace.pause.is_on()) {
         context.check_target_is_standby()?;
     }
     let journal = log.journal(&actor, &namespace, request.clone());

@@ -234,7 +234,7 @@ async fn change_active(
             return Err(refusal);
         }
         // The write may have committed although its response was lost.
-        if stored.active_cluster == context.target && !stored.handover {
+        if stored.active_cluster == context.target && !stored.pause.is_on() {
             return Ok(stored);
         }
         if stored.failover_version != known.failover_version {

@@ -121,7 +121,7 @@ pub(crate) async fn collect(
             checks.extend(standby.check().filter(|_| *is_target));
             let stored = stored.filter(|_| *is_target && has_no_gap);
             ClusterFacts {
-                is_in_handover: namespace.handover,
+                is_in_handover: namespace.pause.is_on(),
                 failover_version: Some(namespace.failover_version.get()),
                 guarantee: standby.guarantee().unwrap_or_default(),
                 recovery,

@@ -17,10 +17,11 @@ impl Run {
         held: &Namespace,
         _: Drained,
     ) -> Result<Arc<Namespace>, String> {
+        let deadline = held.pause.deadline().ok_or("the handover has ended")?;
         let wanted = Update {
             replication: ReplicationChange {
                 active_cluster: self.to.clone(),
-                expected_handover: Some(held.handover_until),
+                expected_handover: Some(deadline),
                 ..Default::default()
             },
             ..Default::default()

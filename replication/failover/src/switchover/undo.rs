@@ -47,7 +47,7 @@ impl Run {
     /// Reads the row again, because its settings may have changed during the handover.
     async fn end_handover(&self, held: &Namespace) -> Result<(), Refusal> {
         let stored = self.deps.manager.get_by_id(&held.id).await?;
-        if !stored.handover || stored.handover_until != held.handover_until {
+        if !stored.is_in_planned_handover() || stored.pause != held.pause {
             return Ok(());
         }
         let wanted = Update {

@@ -143,7 +143,9 @@ async fn a_paused_cluster_replaces_its_losing_copy_unless_it_has_to_reapply_even
         }
         recover(&world, "west", 1);
         let mut paused = (*west.registry.all()[0]).clone();
-        paused.handover = true;
+        paused.pause = namespaces::Pause::Handover {
+            until: Default::default(),
+        };
         west.registry.set(vec![paused]);
         assert_eq!(apply_last(east, west).await.is_err(), has_signal);
         let last = if has_signal { "second" } else { "first" };

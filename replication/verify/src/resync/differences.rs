@@ -184,7 +184,7 @@ impl Verifier {
     fn has_outlasted_lag(&self, state: &NamespaceState, sighting: &Sighting) -> bool {
         let namespace = &state.namespace;
         let is_stable = state.is_available
-            && !namespace.handover
+            && !namespace.pause.is_on()
             && !replication_peer::pause::explains_lag(namespace, self.round_time)
             && namespace.failover_version == sighting.failover_version;
         let waited = sighting.at.elapsed();

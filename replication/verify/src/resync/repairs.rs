@@ -48,7 +48,7 @@ impl Verifier {
         let mut resends = per_second as usize;
         let mut namespaces = std::mem::take(&mut self.namespaces);
         for state in namespaces.values_mut() {
-            if !state.is_available || state.namespace.handover {
+            if !state.is_available || state.namespace.pause.is_on() {
                 continue;
             }
             match state.active_in {

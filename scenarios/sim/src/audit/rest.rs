@@ -49,7 +49,7 @@ pub(super) async fn left(
 impl Stored<'_> {
     async fn left_over(&self, now: Timestamp) -> anyhow::Result<Vec<String>> {
         let mut faults = Vec::new();
-        if self.namespace.handover {
+        if self.namespace.pause.is_on() {
             faults.push("writes are still paused".to_owned());
         }
         for queue in self.store.queue.queue_list("").await? {

@@ -125,7 +125,7 @@ fn answered(end: MessageEnd) -> Result<Waited, Status> {
 /// Sends callers away, to come again, from a namespace that is on its way to another cluster or has got there.
 async fn check_namespace(engine: &Engine, key: &RunKey) -> Result<(), Status> {
     let namespace = engine.namespace(&key.namespace_id).await?;
-    if namespace.handover || !engine.is_active(&namespace) {
+    if namespace.pause.is_on() || !engine.is_active(&namespace) {
         return Err(status::namespace_unavailable(namespace.name.as_str()));
     }
     Ok(())

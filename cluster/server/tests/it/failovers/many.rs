@@ -146,7 +146,7 @@ async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
     *store.failures.lock() = failures.into();
     let (code, first, _) = evacuate(&west, "--to east --concurrency 1 --max-pause 25s").await;
     assert_eq!((code, outcomes(&first)), (2, vec!["rolled_back", "moved"]));
-    assert!(west.node.registry().all().iter().all(|n| !n.handover));
+    assert!(west.node.registry().all().iter().all(|n| !n.pause.is_on()));
     assert_eq!(plan_of(&west, "status", &first).await["state"], "aborted");
 
     let (code, rest, _) = evacuate(&west, "--to east").await;

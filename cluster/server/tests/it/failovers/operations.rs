@@ -260,7 +260,7 @@ async fn a_change_of_settings_during_the_pause_does_not_roll_a_switchover_back()
     let (west, east, _folders) = replicating_pair(&[]).await;
     let (manager, name) = (west.node.manager(), "orders".into());
     let change = async {
-        while !manager.get(&name).await.unwrap().handover {
+        while !manager.get(&name).await.unwrap().pause.is_on() {
             tokio::task::yield_now().await;
         }
         let wanted = namespaces::rules::Update {
