@@ -3,6 +3,8 @@
 
 use schema_store::StoreError;
 
+use crate::rules::ProtectedChange;
+
 /// A change that was not made.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
@@ -27,6 +29,9 @@ pub enum Refusal {
     /// Right in itself, but not in the present state.
     #[error("{0}")]
     Precondition(String),
+    /// The caller administers only the namespace.
+    #[error("{0} needs an admin of the cluster")]
+    NeedsClusterAdmin(ProtectedChange),
     /// Another cluster's namespace has this name with another id, or this id with another name.
     #[error(
         "namespace {name} with ID {id} conflicts with an existing namespace in this cluster. To \

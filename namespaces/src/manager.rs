@@ -347,6 +347,7 @@ impl Manager {
                 let (wanted, id) = (wanted.clone(), id.clone());
                 let change = rules::register(&topology, self.is_master(), wanted, id, stamp);
                 let change = change.map_err(|refusal| self.with_master_remedy(refusal))?;
+                self.authority().check(None, &change.namespace)?;
                 self.check_synchronous(None, &change.namespace)?;
                 Ok(Write::Create(self.with_callback_key(change)))
             }

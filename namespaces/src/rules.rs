@@ -2,6 +2,7 @@
 //! changed, who owns a version, and what a message from another cluster does to the copy here.
 
 mod attributes;
+pub(crate) mod authority;
 mod change;
 mod delete;
 mod directory;
@@ -21,6 +22,7 @@ mod version;
 mod workflow_rule;
 
 pub use attributes::{add_search_attributes, remove_search_attributes};
+pub use authority::{Authority, ProtectedChange};
 pub use change::{Change, Stamp};
 pub use delete::{delete, deleted_names, wiped};
 pub use directory::{

@@ -20,7 +20,9 @@ use proto_services::Rpc;
 use tonic::{Extensions, Request, Response, Status, metadata::MetadataMap};
 use tracing::Instrument;
 
-use crate::{frontend::Host, limits, quota::class_of, refusal, token, versions};
+use crate::{
+    authority::CallsAsCluster, frontend::Host, limits, quota::class_of, refusal, token, versions,
+};
 
 mod call;
 mod fence;
@@ -133,12 +135,11 @@ impl Host {
             }
             _ => self.authorize(caller, R::ROW, message.namespace()).await?,
         }
-        if let Some(caller) = caller.filter(|_| !is_settled && message.is_for_cluster_admins(self))
-        {
-            Box::pin(caller.check_for_cluster(R::ROW)).await?;
-        }
-        let caller =
+        let mut caller =
             Request::from_parts(request.metadata().clone(), request.extensions().clone(), ());
+        if is_settled && other_cluster.is_some() {
+            caller.extensions_mut().insert(CallsAsCluster);
+        }
         self.run_plain(request, |message| message.serve_for(self, caller))
             .await
     }

@@ -11,6 +11,7 @@ mod admin_service;
 mod archive;
 mod attributes;
 mod audit;
+mod authority;
 mod callback_access;
 mod edge;
 mod failover_hooks;

@@ -16,6 +16,7 @@ pub(crate) fn of_change(refusal: Refusal) -> Status {
         Refusal::EndpointExists(_) => Status::already_exists(text),
         Refusal::Precondition(_) | Refusal::NotShared { .. } => status::failed_precondition(text),
         Refusal::Collision { .. } => status::invalid_argument(text),
+        Refusal::NeedsClusterAdmin(_) => Status::permission_denied(text),
         Refusal::Contended | Refusal::Unconfirmed { .. } => status::unavailable(text),
         Refusal::Store(error) => of_store(error),
     }

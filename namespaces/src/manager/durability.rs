@@ -9,8 +9,10 @@ use tokio::time::{sleep, timeout};
 
 use super::{Changed, Manager, Request};
 use crate::{
-    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Namespace, error::Refusal, message::Outbox,
-    rules::EndpointChange,
+    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Namespace,
+    error::Refusal,
+    message::Outbox,
+    rules::{Authority, EndpointChange},
 };
 
 /// A peer pulls every 300 ms, and acknowledges with its next pull.
@@ -28,23 +30,48 @@ pub trait PeerVersions: Send + Sync {
     ) -> Option<FailoverVersion>;
 }
 
-/// What a manager needs to wait for the other cluster.
+/// What a manager needs to serve a client, and to wait for the other cluster.
 #[derive(Clone)]
 pub(super) struct Confirming {
     outbox: Outbox,
     peers: Arc<dyn PeerVersions>,
+    authority: Authority,
 }
 
 impl Manager {
     /// Returns the same manager for clients' requests. Its changes of a synchronous namespace return
     /// only when the other cluster has merged them under the same failover version.
+    ///
+    /// It has the lowest authority, until [`Self::with_authority`] raises it.
     #[must_use]
     pub fn confirming(&self, outbox: Outbox, peers: Arc<dyn PeerVersions>) -> Self {
         Self(
             self.0.clone(),
             self.1.clone(),
-            Some(Confirming { outbox, peers }),
+            Some(Confirming {
+                outbox,
+                peers,
+                authority: Authority::Tenant {
+                    may_fail_over: false,
+                },
+            }),
         )
+    }
+
+    /// Returns the same manager for a client with this authority.
+    #[must_use]
+    pub fn with_authority(&self, authority: Authority) -> Self {
+        let mut manager = self.clone();
+        if let Some(client) = &mut manager.2 {
+            client.authority = authority;
+        }
+        manager
+    }
+
+    pub(super) fn authority(&self) -> Authority {
+        self.2
+            .as_ref()
+            .map_or(Authority::Server, |client| client.authority)
     }
 
     /// Waits until the other cluster of a synchronous namespace has merged every change that is stored
@@ -90,7 +117,8 @@ impl Manager {
             Ok(Changed::Written(namespace) | Changed::Unchanged(namespace)) => {
                 self.confirm(namespace).await
             }
-            Ok(Changed::Ignored) | Err(Refusal::Contended | Refusal::Store(_)) => Ok(()),
+            Ok(Changed::Ignored)
+            | Err(Refusal::Contended | Refusal::Store(_) | Refusal::NeedsClusterAdmin(_)) => Ok(()),
             Err(_) => {
                 for namespace in self.0.registry.all() {
                     if request.rejection_rests_on(&namespace) {

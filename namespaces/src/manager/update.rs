@@ -27,6 +27,8 @@ impl Manager {
         let change = rules::update(&self.0.clusters.topology(), &before, wanted.clone(), stamp)?;
         self.check_new_clusters(&before, change.as_ref())?;
         if let Some(after) = change.as_ref().map(|change| &change.namespace) {
+            // Before the witness, which a refused change must not reach.
+            self.authority().check(Some(&before), after)?;
             self.check_synchronous(Some(&before), after)?;
             if before.needs_revocation(after) && !wanted.replication.has_witness_consent {
                 let witness = self.0.witness.get();

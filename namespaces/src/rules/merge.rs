@@ -4,7 +4,7 @@
 //! [`super::settings`]), and so are Nexus endpoints. All clusters end with the same namespace,
 //! whatever the order of the messages.
 
-use proto_ids::{ClusterName, FailoverVersion, NamespaceId, Timestamp};
+use proto_ids::{ClusterName, FailoverVersion, FormatLevel, NamespaceId, Timestamp};
 use proto_messages::{
     temporal::{
         api::{
@@ -23,7 +23,8 @@ use crate::{
     error::Refusal,
     namespace::Namespace,
     rules::{
-        Topology, VERSION_MAX, change::Stamp, endpoint, partial, replicas, settings, task_queue,
+        Authority, ProtectedChange, Topology, VERSION_MAX, authority::PROTECTED_KEYS,
+        change::Stamp, endpoint, partial, replicas, settings, task_queue,
     },
     {SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID},
 };
@@ -97,7 +98,7 @@ pub fn merge(
         (_, NamespaceOperation::Unspecified) => Err(Refusal::invalid(
             "Invalid namespace operation in replication task.",
         )),
-        (None, _) => message.create(topology, stamp),
+        (None, _) => message.create(topology, source, stamp),
         // The namespace was fetched before the news of its registration came, which names this cluster.
         (Some(known), NamespaceOperation::Create)
             if known.is_partial() && message.clusters().contains(current) =>
@@ -171,12 +172,17 @@ impl<'a> Message<'a> {
         replicas::distinct(names.map(|c| ClusterName::from(c.cluster_name.as_str())))
     }
 
-    fn create(&self, topology: &Topology, stamp: Stamp) -> Result<Merge, Refusal> {
+    fn create(
+        &self,
+        topology: &Topology,
+        source: Option<&ClusterName>,
+        stamp: Stamp,
+    ) -> Result<Merge, Refusal> {
         let current = &topology.current;
         if !self.clusters().contains(current) {
             return Ok(Merge::Ignored);
         }
-        let mut namespace = self.to_namespace(topology);
+        let mut namespace = self.to_namespace(topology, source, None);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         self.merge_suspect_versions(&mut namespace);
@@ -216,7 +222,7 @@ impl<'a> Message<'a> {
         }
         let remote = settings::Remote {
             source,
-            namespace: &self.to_namespace(topology),
+            namespace: &self.to_namespace(topology, source, Some(known)),
             has_task_queues: self.task.task_queues.is_some(),
             has_workflow_rules: self.task.workflow_rules.is_some(),
         };
@@ -267,8 +273,29 @@ impl<'a> Message<'a> {
         namespace.lacks_past_of = is_standby.then(|| namespace.active_cluster.clone());
     }
 
-    /// Returns the sender's settings and active cluster.
-    fn to_namespace(&self, topology: &Topology) -> Namespace {
+    /// Returns the authority of the sender. A Meridian cluster whose release is unknown counts as
+    /// current, because a standby that ignored its `sync` or its policy would be unsafe.
+    fn authority(&self, topology: &Topology, source: Option<&ClusterName>) -> Authority {
+        let release = source.and_then(|name| topology.clusters.get(name)?.release.as_ref());
+        // Temporal sends no task queues. The stored release lags an upgrade, but only 0.5.0 and later
+        // send a rewind version.
+        let is_outdated = self.task.task_queues.is_none()
+            || release.is_some_and(|release| release.format_level < FormatLevel::V5);
+        if is_outdated && self.task.rewind_version.is_none() {
+            Authority::PeerWithoutSync
+        } else {
+            Authority::Peer
+        }
+    }
+
+    /// Returns the sender's settings and active cluster. A key that the sender may not change keeps
+    /// its `known` value, because a refusal would also drop the rest of the message.
+    fn to_namespace(
+        &self,
+        topology: &Topology,
+        source: Option<&ClusterName>,
+        known: Option<&Namespace>,
+    ) -> Namespace {
         let mut namespace = Namespace::default();
         namespace.set_info(self.info.clone());
         namespace.id = self.id.clone();
@@ -284,6 +311,12 @@ impl<'a> Message<'a> {
         namespace.is_global = true;
         self.apply_failover(&mut namespace);
         settings::accept_stamps(topology, &mut namespace, self.task.setting_stamps.as_ref());
+        let authority = self.authority(topology, source);
+        for key in PROTECTED_KEYS {
+            if !authority.allows(ProtectedChange::Key(key)) {
+                settings::copy_data(key, known, &mut namespace);
+            }
+        }
         namespace
     }
 

@@ -63,6 +63,22 @@ pub(crate) fn data_revision(namespace: &Namespace, data_key: &str) -> i64 {
     stamp.map_or(0, |stamp| stamp.revision)
 }
 
+/// Gives a key of `to`'s data the value and the stamp that it has in `from`, or none.
+pub(crate) fn copy_data(data_key: &str, from: Option<&Namespace>, to: &mut Namespace) {
+    match from.and_then(|from| from.data.get(data_key)) {
+        Some(value) => to.data.insert(data_key.to_owned(), value.clone()),
+        None => to.data.remove(data_key),
+    };
+    let Some(stamps) = &mut to.setting_stamps else {
+        return;
+    };
+    let key = format!("{}{data_key}", key::DATA);
+    match from.and_then(|from| from.setting_stamps.as_ref()?.by_key.get(&key)) {
+        Some(stamp) => stamps.by_key.insert(key, stamp.clone()),
+        None => stamps.by_key.remove(&key),
+    };
+}
+
 /// Gives a received namespace the stamps of its message. Invalid stamps are ignored, because a
 /// failover in the same message must still be applied.
 pub(crate) fn accept_stamps(

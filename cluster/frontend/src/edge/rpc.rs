@@ -24,11 +24,6 @@ pub(crate) trait ServeHere: Rpc {
         false
     }
 
-    /// Whether this request needs the RPC's access to the whole cluster, beyond its namespace.
-    fn is_for_cluster_admins(&self, _host: &Host) -> bool {
-        false
-    }
-
     /// Like [`Self::serve`], for RPCs that need the caller's headers and identity.
     fn serve_for(
         self,

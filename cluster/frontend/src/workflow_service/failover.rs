@@ -10,7 +10,8 @@ use proto_messages::temporal::api::workflowservice::v1::{
 };
 use tonic::{Request, Status};
 
-use crate::{edge::ServeHere, frontend::Host, refusal};
+use super::namespace::{apply_update, update_as};
+use crate::{frontend::Host, refusal};
 
 /// Serves the update, and records it if it is a failover.
 pub(super) async fn update(
@@ -23,7 +24,7 @@ pub(super) async fn update(
         .map(|c| c.active_cluster_name.clone())
         .unwrap_or_default();
     if target.is_empty() {
-        return request.serve(host).await;
+        return apply_update(request, host, &caller, None).await;
     }
     let before = host.manager.get(&request.namespace.as_str().into()).await;
     let before = before.map_err(refusal::of_change)?;
@@ -32,9 +33,9 @@ pub(super) async fn update(
         let version = version.ok_or_else(|| {
             status::invalid_argument("The announced failover version is not a number.")
         })?;
-        return accept_announcement(host, &before, target, version).await;
+        return accept_announcement(host, &caller, &before, target, version).await;
     }
-    let response = request.serve(host).await?;
+    let response = apply_update(request, host, &caller, None).await?;
     if before.is_global && before.failover_version.get() != response.failover_version {
         let actor = origin::actor(caller.metadata(), caller.extensions());
         host.failover_hooks
@@ -48,6 +49,7 @@ pub(super) async fn update(
 /// A late announcement would otherwise undo a later failover.
 async fn accept_announcement(
     host: &Host,
+    caller: &Request<()>,
     stored: &Namespace,
     target: String,
     version: i64,
@@ -62,10 +64,7 @@ async fn accept_announcement(
             },
             ..Default::default()
         };
-        host.manager
-            .update(&stored.name, update)
-            .await
-            .map_err(refusal::of_change)?;
+        update_as(host, caller, &stored.name, &update).await?;
     }
     Ok(UpdateNamespaceResponse::default())
 }

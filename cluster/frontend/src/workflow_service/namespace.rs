@@ -1,14 +1,14 @@
 //! The namespace RPCs. They are always served here: any cluster may change a namespace, and the others
 //! hear of it.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use namespaces::{
-    Archival, DURABILITY_KEY, Namespace, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, SyncPhase,
+    Archival, Manager, Namespace, SYNC_PHASE_KEY, SyncPhase,
     rules::{Registration, ReplicationChange, Update},
 };
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, NamespaceName};
 use proto_messages::{
     temporal::api::{
         enums::v1::{ArchivalState, NamespaceState, ReplicationState},
@@ -24,27 +24,24 @@ use proto_messages::{
     time,
 };
 use proto_rpcs::capability;
-use tonic::Status;
+use proto_services::Rpc;
+use tonic::{Request, Status};
 
 use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate};
 
 /// Namespaces of a page, and the default.
 const PAGE: i32 = 100;
 
-/// The keys of a namespace's data that only cluster admins may set.
-const ADMIN_KEYS: [&str; 4] = [
-    REPLICATION_PAUSE_KEY,
-    DURABILITY_KEY,
-    namespaces::AUTOMATIC_FAILOVER_KEY,
-    namespaces::RECONNECT_TIMEOUT_KEY,
-];
-
 impl ServeHere for RegisterNamespaceRequest {
-    fn is_for_cluster_admins(&self, _: &Host) -> bool {
-        ADMIN_KEYS.iter().any(|key| self.data.contains_key(*key))
+    async fn serve(self, host: &Host) -> Result<RegisterNamespaceResponse, Status> {
+        self.serve_for(host, Request::new(())).await
     }
 
-    async fn serve(self, host: &Host) -> Result<RegisterNamespaceResponse, Status> {
+    async fn serve_for(
+        self,
+        host: &Host,
+        caller: Request<()>,
+    ) -> Result<RegisterNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
         let archival = Archival {
             history_state: self.history_archival_state,
@@ -65,10 +62,10 @@ impl ServeHere for RegisterNamespaceRequest {
             active_cluster: self.active_cluster_name.into(),
             clusters: names(self.clusters),
         };
-        host.manager
-            .register(wanted)
-            .await
-            .map_err(refusal::of_change)?;
+        let wanted = &wanted;
+        let register = |manager: Manager| async move { manager.register(wanted.clone()).await };
+        host.change_as(&caller, Self::ROW, wanted.name.as_str(), register)
+            .await?;
         Ok(RegisterNamespaceResponse {})
     }
 }
@@ -163,58 +160,68 @@ impl ServeHere for UpdateNamespaceRequest {
     async fn serve_for(
         self,
         host: &Host,
-        caller: tonic::Request<()>,
+        caller: Request<()>,
     ) -> Result<UpdateNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
         Box::pin(super::failover::update(self, host, caller)).await
     }
 
-    fn is_for_cluster_admins(&self, host: &Host) -> bool {
-        let replication = self.replication_config.as_ref();
-        let fails_over = replication.is_some_and(|config| !config.active_cluster_name.is_empty());
-        let limits = host.limits(&self.namespace);
-        let info = self.update_info.as_ref();
-        fails_over && limits.is_on(&limits::FAILOVER_BY_CLUSTER_ADMIN)
-            || info.is_some_and(|info| changes_admin_key(host, &self.namespace, &info.data))
+    async fn serve(self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
+        self.serve_for(host, Request::new(())).await
     }
+}
 
-    async fn serve(mut self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
-        check_name(host, &self.namespace)?;
-        if let Some(config) = &mut self.config {
-            archive::admit_update(host, &self.namespace, config).await?;
-            for (field, name) in &config.custom_search_attribute_aliases {
-                validate::storable("CustomSearchAttributeAliases", field)?;
-                validate::storable("CustomSearchAttributeAliases", name)?;
-            }
+/// Applies the request. With `expected_version`, only to the row that has it.
+pub(super) async fn apply_update(
+    mut request: UpdateNamespaceRequest,
+    host: &Host,
+    caller: &Request<()>,
+    expected_version: Option<i64>,
+) -> Result<UpdateNamespaceResponse, Status> {
+    if let Some(config) = &mut request.config {
+        archive::admit_update(host, &request.namespace, config).await?;
+        for (field, name) in &config.custom_search_attribute_aliases {
+            validate::storable("CustomSearchAttributeAliases", field)?;
+            validate::storable("CustomSearchAttributeAliases", name)?;
         }
-        let info = self.update_info.unwrap_or_default();
-        let replication = self.replication_config.unwrap_or_default();
-        let wanted = Update {
-            state: NamespaceState::try_from(info.state)
-                .map_err(|_| status::invalid_argument("Invalid namespace state update."))?,
-            description: info.description,
-            owner_email: info.owner_email,
-            data: without_server_keys(info.data),
-            config: self.config,
-            delete_bad_binary: self.delete_bad_binary,
-            replication: replication_change(replication)?,
-            promote: self.promote_namespace,
-        };
-        let name = self.namespace.into();
-        let namespace = host
-            .manager
-            .update(&name, wanted)
-            .await
-            .map_err(refusal::of_change)?;
-        let told = described(host, &namespace);
-        Ok(UpdateNamespaceResponse {
-            namespace_info: told.namespace_info,
-            config: told.config,
-            replication_config: told.replication_config,
-            failover_version: told.failover_version,
-            is_global_namespace: told.is_global_namespace,
-        })
     }
+    let info = request.update_info.unwrap_or_default();
+    let replication = request.replication_config.unwrap_or_default();
+    let wanted = Update {
+        state: NamespaceState::try_from(info.state)
+            .map_err(|_| status::invalid_argument("Invalid namespace state update."))?,
+        description: info.description,
+        owner_email: info.owner_email,
+        data: without_server_keys(info.data),
+        config: request.config,
+        delete_bad_binary: request.delete_bad_binary,
+        replication: ReplicationChange {
+            expected_version,
+            ..replication_change(replication)?
+        },
+        promote: request.promote_namespace,
+    };
+    let namespace = update_as(host, caller, &request.namespace.into(), &wanted).await?;
+    let told = described(host, &namespace);
+    Ok(UpdateNamespaceResponse {
+        namespace_info: told.namespace_info,
+        config: told.config,
+        replication_config: told.replication_config,
+        failover_version: told.failover_version,
+        is_global_namespace: told.is_global_namespace,
+    })
+}
+
+/// Updates the namespace with the caller's authority.
+pub(super) async fn update_as(
+    host: &Host,
+    caller: &Request<()>,
+    name: &NamespaceName,
+    wanted: &Update,
+) -> Result<Arc<Namespace>, Status> {
+    let update = |manager: Manager| async move { manager.update(name, wanted.clone()).await };
+    host.change_as(caller, UpdateNamespaceRequest::ROW, name.as_str(), update)
+        .await
 }
 
 impl ServeHere for DeprecateNamespaceRequest {
@@ -294,15 +301,6 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
         failover_history: namespace.failover_statuses(),
         ..Default::default()
     }
-}
-
-/// Tools send a namespace's whole data back, so an unchanged value needs no permission.
-fn changes_admin_key(host: &Host, name: &str, data: &HashMap<String, String>) -> bool {
-    let mut wanted = ADMIN_KEYS.iter().filter_map(|key| data.get_key_value(*key));
-    wanted.any(|(key, value)| {
-        let stored = host.registry.by_name(&name.into());
-        stored.is_none_or(|stored| stored.data.get(key) != Some(value))
-    })
 }
 
 /// Drops the key that only the server writes, which tools send back too.

@@ -6,7 +6,7 @@ use proto_failover::meridian::failover::v1::PreflightRequest;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo,
-    replication::v1::NamespaceReplicationConfig,
+    replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
     workflowservice::v1::{RegisterNamespaceRequest, UpdateNamespaceRequest},
 };
 use proto_replication::meridian::replication::v1::GetReplicationStatusRequest;
@@ -18,7 +18,7 @@ use tonic::Code;
 
 use crate::{
     authorization::{Issuer, options},
-    cluster::{pair, settings, stop},
+    cluster::{pair, settings, stop, until},
     nexus_access::by,
 };
 
@@ -164,4 +164,58 @@ async fn a_worker_reconnect_timeout_needs_a_cluster_admin() {
         assert_eq!(updated.map(drop).map_err(|e| e.code()), expected, "{role}");
     }
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_tenant_can_neither_announce_a_failover_nor_undo_synchronous_replication() {
+    let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let (west, east) = pair(|_| {}).await;
+    let update = |durability: &str, clusters: &[&str], active: &str| UpdateNamespaceRequest {
+        namespace: "orders".into(),
+        update_info: Some(UpdateNamespaceInfo {
+            data: [(namespaces::DURABILITY_KEY.into(), durability.into())].into(),
+            ..Default::default()
+        }),
+        replication_config: Some(NamespaceReplicationConfig {
+            active_cluster_name: active.into(),
+            clusters: Vec::from_iter(clusters.iter().map(|name| ClusterReplicationConfig {
+                cluster_name: (*name).into(),
+                ..Default::default()
+            })),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    // Without its standby, the namespace stays in the phase in which no write waits.
+    until("west knows the release of east", async || {
+        let east = west.node.clusters().get(&"east".into());
+        east.is_some_and(|east| east.release.is_some())
+    })
+    .await;
+    stop([east]).await;
+    let sync = update("sync", &[], "");
+    west.workflows().update_namespace(sync).await.unwrap();
+    let west = west
+        .restart(|config| config.authorization = Some(options(&issuer, folder.path())))
+        .await;
+
+    let tenant = issuer.with(&["orders:admin"]);
+    let mut announcement = by(&tenant, update("sync:west,east", &[], "east"));
+    let headers = announcement.metadata_mut();
+    headers.insert(cluster_rpc::origin::ANNOUNCED_VERSION_HEADER, 2.into());
+    let denied = Err(Code::PermissionDenied);
+    for (request, expected) in [
+        (announcement, denied),
+        (by(&tenant, update("async", &[], "")), denied),
+        (by(&tenant, update("sync:west,east", &["west"], "")), denied),
+        (
+            by(&tenant, update("sync:west,east", &["west", "east"], "")),
+            Ok(()),
+        ),
+    ] {
+        let text = format!("{:?}", request.get_ref());
+        let updated = west.workflows().update_namespace(request).await;
+        assert_eq!(updated.map(drop).map_err(|e| e.code()), expected, "{text}");
+    }
+    stop([west]).await;
 }

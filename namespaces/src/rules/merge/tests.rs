@@ -454,3 +454,31 @@ proptest! {
         prop_assert_eq!(at_west.failover_version, at_east.failover_version);
     }
 }
+
+#[test]
+fn temporal_cannot_make_a_namespace_synchronous() {
+    let known = samples::global("west");
+    let mut sent = known.clone();
+    sent.config_version += 1;
+    for (key, value) in [
+        (crate::DURABILITY_KEY, "sync:west,east"),
+        ("team", "payments"),
+    ] {
+        sent.data.insert(key.into(), value.into());
+    }
+    let of_meridian = task(&sent, Update);
+    let of_temporal = NamespaceTaskAttributes {
+        task_queues: None,
+        rewind_version: None,
+        ..of_meridian.clone()
+    };
+    for (message, is_synchronous) in [(of_meridian, true), (of_temporal, false)] {
+        for known in [Some(&known), None] {
+            let (Merge::Create(merged) | Merge::Update(merged)) = receive(known, &message) else {
+                panic!("the message was ignored");
+            };
+            assert_eq!(merged.synchronous().is_some(), is_synchronous);
+            assert_eq!(merged.data["team"], "payments");
+        }
+    }
+}
