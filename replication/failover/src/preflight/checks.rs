@@ -7,6 +7,7 @@ use proto_failover::meridian::failover::v1::{
 use proto_messages::time;
 
 use super::{
+    durability,
     evidence::{Evidence, TARGET_DATABASE},
     finding::Finding,
     names::{
@@ -56,7 +57,8 @@ pub(crate) fn report(evidence: &Evidence, is_strict: bool) -> PreflightReport {
         .target
         .facts
         .iter()
-        .flat_map(|facts| facts.checks.clone());
+        .flat_map(|facts| facts.checks.clone())
+        .map(|check| durability::with_active_cluster(check, evidence));
     let checks: Vec<_> = own.chain(of_target).collect();
     let readiness = verdict::of(evidence, &checks, is_strict);
     PreflightReport {

@@ -2,10 +2,10 @@
 
 use cluster_runtime::terminal::shell_option;
 use namespaces::{Clusters, Namespace, SyncPhase};
-use proto_failover::meridian::failover::v1::{CheckResult, Severity};
+use proto_failover::meridian::failover::v1::{CheckResult, CheckStatus, Severity};
 use replication_witness_rules::Setting;
 
-use super::finding::Finding;
+use super::{evidence::Evidence, finding::Finding, names::DURABILITY};
 use crate::durability::is_intact;
 
 /// This cluster, as the target of a move.
@@ -38,7 +38,7 @@ impl Standby<'_> {
             Some(standby) if *standby != self.clusters.current_name() => Severity::Loss,
             _ => Severity::Warning,
         };
-        Some(self.finding()?.into_result("durability", severity))
+        Some(self.finding()?.into_result(DURABILITY, severity))
     }
 
     fn is_guaranteed(&self) -> bool {
@@ -56,10 +56,8 @@ impl Standby<'_> {
         if self.is_guaranteed() {
             let active = &self.namespace.active_cluster;
             return Some(match self.rules_out_rollback {
-                true => Finding::pass(format!(
-                    "{here} confirms every write, unless the active cluster has continued alone; \
-                     see `meridian auto status`"
-                )),
+                // `with_active_cluster` completes this result.
+                true => Finding::pass(format!("{here} confirms every write")),
                 false => Finding::unknown(
                     format!(
                         "{active} has not checked the database of {here} since a history host \
@@ -94,4 +92,34 @@ impl Standby<'_> {
             ),
         })
     }
+}
+
+/// Corrects a `durability` check of the target with what the active cluster reports.
+///
+/// With automatic failover, the active cluster can continue alone without the target's knowledge.
+/// The target then claims no guarantee, and its pass stands only if the active cluster agrees.
+pub(super) fn with_active_cluster(check: CheckResult, evidence: &Evidence) -> CheckResult {
+    let has_guarantee = (evidence.target.facts.as_ref()).is_ok_and(|f| !f.guarantee.is_empty());
+    if check.name != DURABILITY || check.status() != CheckStatus::Pass {
+        return check;
+    }
+    let active = &evidence.source.name;
+    let target = &evidence.target.name;
+    let finding = match evidence
+        .source
+        .facts
+        .as_ref()
+        .map(|facts| facts.is_guaranteed)
+    {
+        Ok(Some(false)) => Finding::fail(
+            format!("{active} has acknowledged writes without waiting for {target}"),
+            "Wait until the standby has caught up; see `meridian replication status`",
+        ),
+        Err(_) if !has_guarantee => Finding::unknown(
+            format!("{active} does not respond, and may have continued without {target}"),
+            "Read the witness with `meridian auto status`",
+        ),
+        Ok(_) | Err(_) => return check,
+    };
+    finding.into_result(DURABILITY, check.severity())
 }

@@ -123,6 +123,11 @@ pub(crate) async fn collect(
             ClusterFacts {
                 is_in_handover: namespace.pause.is_on(),
                 failover_version: Some(namespace.failover_version.get()),
+                is_guaranteed: Some(
+                    namespace
+                        .synchronous()
+                        .is_some_and(|sync| sync.phase == namespaces::SyncPhase::Guaranteed),
+                ),
                 guarantee: standby.guarantee().unwrap_or_default(),
                 recovery,
                 task_queues: queues.get(id).cloned().unwrap_or_default(),

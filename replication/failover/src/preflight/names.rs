@@ -3,6 +3,7 @@
 pub(crate) const ACTIVE_CLUSTER: &str = "active-cluster";
 pub(crate) const ARCHIVAL_BACKLOG: &str = "archival-backlog";
 pub(crate) const BACKFILL: &str = "backfill";
+pub(crate) const DURABILITY: &str = "durability";
 pub(crate) const LAG: &str = "lag";
 pub(crate) const REPLICATION_DLQ: &str = "replication-dlq";
 pub(crate) const RUNS: &str = "runs";

@@ -253,3 +253,23 @@ fn a_stored_result_stands_in_for_the_comparison() {
     });
     assert_eq!(recent, (Verdict::Go, Ready));
 }
+
+#[test]
+fn a_standby_without_a_guarantee_passes_only_if_the_active_cluster_agrees() {
+    let status = |guarantee: &str, source: Result<Option<bool>, Status>| {
+        let mut evidence = healthy();
+        let target = facts(&mut evidence.target);
+        target.checks = vec![Finding::pass("").into_result("durability", Severity::Warning)];
+        target.guarantee = guarantee.to_owned();
+        evidence.source.facts = source.map(|is_guaranteed| ClusterFacts {
+            is_guaranteed,
+            ..Default::default()
+        });
+        report(&evidence, false).checks.pop().unwrap().status()
+    };
+    let down = || Err(Status::unavailable("down"));
+    assert_eq!(status("", Ok(Some(true))), CheckStatus::Pass);
+    assert_eq!(status("", Ok(Some(false))), CheckStatus::Fail);
+    assert_eq!(status("", down()), CheckStatus::Unknown);
+    assert_eq!(status("east has every write", down()), CheckStatus::Pass);
+}
