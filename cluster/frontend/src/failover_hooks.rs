@@ -1,4 +1,4 @@
-//! What the frontend reports to the failover service.
+//! What the frontend reports to the failover service, and asks of it.
 
 use std::{any::Any, sync::Arc};
 
@@ -12,12 +12,21 @@ use proto_messages::temporal::api::{
         PollActivityTaskQueueRequest, PollNexusTaskQueueRequest, PollWorkflowTaskQueueRequest,
     },
 };
+use tonic::Status;
 
-/// Receives the events that preflight checks and failover records need.
+/// Receives the events that preflight checks and failover records need, and checks failovers.
 #[async_trait]
 pub trait FailoverHooks: Send + Sync {
     /// A worker that is connected to this cluster polls a queue, until the result is dropped.
     fn poll_started(&self, queue: TaskQueueFacts) -> Option<Arc<()>>;
+
+    /// Fails unless `target` is up and has the namespace's writes.
+    async fn check_target(
+        &self,
+        actor: &Actor,
+        namespace: Arc<Namespace>,
+        target: &str,
+    ) -> Result<(), Status>;
 
     /// An `UpdateNamespace` call made `target` active with `version`.
     async fn failed_over(&self, actor: &Actor, before: &Namespace, target: &str, version: i64);

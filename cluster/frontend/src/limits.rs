@@ -44,6 +44,11 @@ pub(crate) static FAILOVER_BY_CLUSTER_ADMIN: Key<bool> = Key::new(
     false,
     "Whether changing a namespace's active cluster requires `temporal-system:admin`. By default the namespace's `admin` role is enough. Applies with `global.authorization`; set it in every cluster.",
 );
+pub(crate) static FAILOVER_CHECKS_TARGET: Key<bool> = Key::new(
+    "frontend.failoverRequiresReadyTarget",
+    false,
+    "Whether `UpdateNamespace` refuses to hand an asynchronous namespace to another cluster that is down or missing writes. It always refuses that for a synchronous namespace. Set it in every cluster.",
+);
 pub(crate) static UPDATE_CALLBACKS: Key<bool> = Key::new(
     "history.enableUpdateCallbacks",
     false,
@@ -238,6 +243,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &nexus::BLACKLIST,
     &nexus::ALLOWED_CREDENTIALS,
     &FAILOVER_BY_CLUSTER_ADMIN,
+    &FAILOVER_CHECKS_TARGET,
     &UPDATE_CALLBACKS,
     &VISIBILITY_PAGE,
     &HISTORY_PAGE,

@@ -13,5 +13,6 @@ pub(crate) mod gather;
 pub(crate) mod loss;
 pub(crate) mod names;
 pub(crate) mod polled_queues;
+pub(crate) mod stock_failover;
 pub(crate) mod verdict;
 pub(crate) mod worker_versions;

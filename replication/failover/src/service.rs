@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_audit::Actor;
 use cluster_membership::Membership;
 use cluster_rpc::{
     guard::{check_speaks_for, not_shared},
@@ -25,7 +26,7 @@ use crate::{
     ledger::{delivery, query},
     operation::{coordinator, unrecorded},
     peer, plan,
-    preflight::{checks, facts, gather},
+    preflight::{checks, facts, gather, stock_failover},
     readiness, retention,
     watermark::source,
 };
@@ -65,6 +66,24 @@ impl Failovers {
         tasks.spawn_restarting(TaskKind::Background, "readiness-metrics", move || {
             readiness::metrics::export(deps.clone(), membership.clone(), metrics.clone())
         });
+    }
+
+    /// Fails unless `target` is up and has the writes of the namespace, as `UpdateNamespace` requires
+    /// before it makes that cluster active.
+    pub async fn check_stock_failover(
+        &self,
+        actor: &Actor,
+        namespace: Arc<Namespace>,
+        target: &str,
+    ) -> Result<(), Status> {
+        let is_synchronous = namespace.synchronous().is_some();
+        // The caller may be a tenant, whose own credentials cannot read the other cluster's state.
+        let context = MoveContext::for_plan(self.0.clone(), namespace, target, actor)?;
+        let evidence = Box::pin(gather::with_comparison(&context)).await;
+        match stock_failover::refusal(&checks::report(&evidence, false), is_synchronous) {
+            Some(reason) => Err(status::failed_precondition(reason)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the cached namespace, if the caller may access it.

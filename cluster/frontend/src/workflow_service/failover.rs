@@ -11,9 +11,9 @@ use proto_messages::temporal::api::workflowservice::v1::{
 use tonic::{Request, Status};
 
 use super::namespace::{apply_update, update_as};
-use crate::{frontend::Host, refusal};
+use crate::{frontend::Host, limits, refusal};
 
-/// Serves the update, and records it if it is a failover.
+/// Serves the update. If it is a failover, checks its target and records it.
 pub(super) async fn update(
     request: UpdateNamespaceRequest,
     host: &Host,
@@ -35,14 +35,34 @@ pub(super) async fn update(
         })?;
         return accept_announcement(host, &caller, &before, target, version).await;
     }
-    let response = apply_update(request, host, &caller, None).await?;
+    let actor = origin::actor(caller.metadata(), caller.extensions());
+    let mut checked_version = None;
+    if is_guarded(host, &before, &target) {
+        if before.active_cluster.as_str() != target {
+            let hooks = &host.failover_hooks;
+            hooks.check_target(&actor, before.clone(), &target).await?;
+        }
+        // A cluster may take over or continue alone from here on, which changes the row.
+        checked_version = Some(before.notification_version);
+    }
+    let response = apply_update(request, host, &caller, checked_version).await?;
     if before.is_global && before.failover_version.get() != response.failover_version {
-        let actor = origin::actor(caller.metadata(), caller.extensions());
         host.failover_hooks
             .failed_over(&actor, &before, &target, response.failover_version)
             .await;
     }
     Ok(response)
+}
+
+/// Whether the target must be up and have every write. A cluster may always take a namespace for itself,
+/// because that is how Temporal's tools recover from a disaster.
+fn is_guarded(host: &Host, namespace: &Namespace, target: &str) -> bool {
+    let limits = host.limits(namespace.name.as_str());
+    let is_other_replica =
+        host.clusters.current_name().as_str() != target && namespace.lives_in(&target.into());
+    namespace.is_global
+        && is_other_replica
+        && (namespace.synchronous().is_some() || limits.is_on(&limits::FAILOVER_CHECKS_TARGET))
 }
 
 /// Applies the end of another cluster's switchover, unless this cluster is already at or past it.

@@ -1,6 +1,6 @@
 //! Wires the failover service to the frontend and worker roles.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
 use cluster_audit::Actor;
@@ -22,7 +22,7 @@ use replication_failover::{
 };
 use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::ReplacedCopies};
 use replication_verify::results::VerificationStore;
-use tonic::service::RoutesBuilder;
+use tonic::{Status, service::RoutesBuilder};
 
 use super::{archival, context::NodeContext, request_limit::ByMethod};
 
@@ -31,6 +31,8 @@ pub(super) struct FailoverState {
     operations: OperationLog,
     polled_queues: PolledQueues,
     probe: Probe,
+    /// Set when the service is mounted, which owns it.
+    service: OnceLock<Weak<Failovers>>,
 }
 
 impl FailoverState {
@@ -44,6 +46,7 @@ impl FailoverState {
         let tasks = tasks.child("failover");
         Arc::new(Self {
             probe,
+            service: OnceLock::new(),
             polled_queues: PolledQueues::start(
                 records.clone(),
                 membership.clone(),
@@ -128,6 +131,7 @@ impl FailoverState {
             context.metrics.clone(),
             &tasks.child("plans"),
         );
+        self.service.get_or_init(|| Arc::downgrade(&service));
         // Nothing scrapes a simulated cluster.
         if !context.env.is_simulated {
             service.export_metrics(membership.clone(), context.metrics.clone(), tasks);
@@ -171,6 +175,18 @@ impl FailoverState {
 impl FailoverHooks for FailoverState {
     fn poll_started(&self, queue: TaskQueueFacts) -> Option<Arc<()>> {
         self.polled_queues.poll_started(queue)
+    }
+
+    async fn check_target(
+        &self,
+        actor: &Actor,
+        namespace: Arc<Namespace>,
+        target: &str,
+    ) -> Result<(), Status> {
+        let service = self.service.get().and_then(Weak::upgrade);
+        let service =
+            service.ok_or_else(|| Status::unavailable("the failover service is not running"))?;
+        service.check_stock_failover(actor, namespace, target).await
     }
 
     async fn failed_over(&self, actor: &Actor, before: &Namespace, target: &str, version: i64) {

@@ -9,6 +9,7 @@ mod plans;
 mod preflight;
 mod readiness;
 mod records;
+mod stock_update;
 mod stuck_run;
 
 use std::process::ExitCode;
