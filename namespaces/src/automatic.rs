@@ -2,6 +2,8 @@
 //!
 //! The policy is a key of the namespace's data, so it replicates and merges like any other setting.
 
+use std::collections::HashMap;
+
 use async_trait::async_trait;
 use proto_ids::ClusterName;
 use replication_witness_rules::{POLICY_KEY, Policy, Setting};
@@ -56,6 +58,12 @@ impl Namespace {
                 || is_changed(DURABILITY_KEY)
                 || is_changed(POLICY_KEY))
     }
+}
+
+/// Whether a namespace's data, or an update's, turns automatic failover off without the witness.
+pub fn overrides_witness(data: &HashMap<String, String>) -> bool {
+    data.get(POLICY_KEY)
+        .is_some_and(|text| text.parse() == Ok(Setting::Overridden))
 }
 
 /// Validates a change of the policy.

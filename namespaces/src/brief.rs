@@ -1,6 +1,13 @@
 //! Namespaces and clusters in a few words, for the audit log.
 
-use crate::{ClusterInfo, Namespace};
+use crate::{
+    ClusterInfo, Namespace,
+    rules::{authority::PROTECTED_KEYS, settings},
+};
+
+/// An entry has room for 1,000 characters.
+const NAMES_MAX: usize = 8;
+const TEXT_CHARS_MAX: usize = 64;
 
 impl Namespace {
     /// Where it is active, where it lives, and the numbers that rise with each change.
@@ -31,6 +38,43 @@ impl Namespace {
         }
         parts.join("; ")
     }
+
+    /// Lists the settings that differ from `before`, for the end of [`Self::brief`]. It shows the values
+    /// of Meridian's own keys, and only the names of the others, which may be secret.
+    pub(crate) fn changes_since(&self, before: &Self) -> Option<String> {
+        let mut protected = Vec::new();
+        let mut names = Vec::new();
+        for setting in settings::changed_keys(before, self) {
+            match settings::data_key(&setting).filter(|key| PROTECTED_KEYS.contains(key)) {
+                Some(key) => {
+                    let value = |n: &Self| n.data.get(key).map_or("unset".into(), |v| plain(v));
+                    protected.push(format!("{key} from {} to {}", value(before), value(self)));
+                }
+                None => names.push(plain(&setting)),
+            }
+        }
+        if NAMES_MAX < names.len() {
+            let more = format!("{} more", names.len() - NAMES_MAX);
+            names.splice(NAMES_MAX.., [more]);
+        }
+        // First, so that no list of other names can push them out of the entry.
+        protected.append(&mut names);
+        (!protected.is_empty()).then(|| format!("changed {}", protected.join(", ")))
+    }
+}
+
+/// Shortens a caller's text, and keeps it from imitating other parts of an entry.
+fn plain(text: &str) -> String {
+    let chars = text.chars().take(TEXT_CHARS_MAX);
+    chars
+        .map(|c| {
+            if c == ';' || c.is_whitespace() {
+                '_'
+            } else {
+                c
+            }
+        })
+        .collect()
 }
 
 impl ClusterInfo {
@@ -42,5 +86,34 @@ impl ClusterInfo {
             (true, true) => "connected and replicated with",
         };
         format!("{} at {}, {flow}", self.name, self.address)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::DURABILITY_KEY;
+
+    #[test]
+    fn changes_show_the_values_of_meridians_keys_only() {
+        let before = Namespace::default();
+        assert_eq!(before.changes_since(&before), None);
+        let data = [(DURABILITY_KEY, "async"), ("a; b", "secret")];
+        let mut after = Namespace {
+            data: data.map(|(key, value)| (key.into(), value.into())).into(),
+            description: "secret".into(),
+            ..before.clone()
+        };
+        let expected = "changed meridian.durability from unset to async, data/a__b, description";
+        assert_eq!(after.changes_since(&before).as_deref(), Some(expected));
+
+        after
+            .data
+            .extend((0..1_000).map(|n| (format!("{n:0>200}"), String::new())));
+        let changes = after.changes_since(&before).unwrap();
+        assert!(
+            changes.starts_with("changed meridian.durability") && changes.ends_with("994 more")
+        );
+        assert!(changes.len() < 700);
     }
 }

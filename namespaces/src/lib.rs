@@ -29,7 +29,7 @@ pub mod rules;
 mod suspect_versions;
 mod write_right;
 
-pub use automatic::Revoker;
+pub use automatic::{Revoker, overrides_witness};
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use deployment_records::DeploymentRecords;
@@ -37,7 +37,7 @@ pub use durability::{
     DURABILITY_KEY, DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPhase, Synchronous,
 };
 pub use error::Refusal;
-pub use manager::{Changed, Manager, ManagerOptions, PeerVersions};
+pub use manager::{ChangeNote, Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use pause::Pause;

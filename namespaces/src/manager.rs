@@ -33,6 +33,7 @@ use crate::{
 
 mod acting;
 mod callback_keys;
+mod change_note;
 mod deletions;
 mod deployments;
 mod durability;
@@ -44,6 +45,7 @@ mod turns;
 mod update;
 
 use acting::Acting;
+pub use change_note::ChangeNote;
 pub use durability::PeerVersions;
 use turns::Turns;
 
@@ -284,10 +286,13 @@ impl Manager {
 
     async fn write(&self, request: &Request<'_>) -> Result<Changed, Refusal> {
         let mut begun = None;
-        let write = Box::pin(self.try_to_write(request, &mut begun));
+        let note = self.change_note();
+        let write = Box::pin(self.try_to_write(request, &mut begun, note.as_ref()));
         let written = self.0.turns.write(write).await;
         let after = |changed: &Changed| match changed {
-            Changed::Written(namespace) | Changed::Unchanged(namespace) => namespace.brief(),
+            Changed::Written(namespace) | Changed::Unchanged(namespace) => {
+                note.unwrap_or_default().append_to(namespace.brief())
+            }
             Changed::Ignored => String::new(),
         };
         self.end(begun, &written, after).await;
@@ -299,6 +304,7 @@ impl Manager {
         &self,
         request: &Request<'_>,
         begun: &mut Option<Begun>,
+        note: Option<&ChangeNote>,
     ) -> Result<Changed, Refusal> {
         let store = &self.0.store;
         for _ in 0..TRIES {
@@ -310,16 +316,28 @@ impl Manager {
             };
             let mut write = self.decide(request, stamp).await?;
             self.stamp_settings(request, &mut write).await?;
-            if self.1.is_some()
-                && begun.is_none()
+            let mut changes = None;
+            if note.is_some()
                 && let Some(wanted) = write.wanted()
             {
+                // The commit fails if this row is not the one that was decided on.
                 let before = self.find(&wanted.id).await?;
-                *begun = self.begin(wanted, before.as_ref()).await?;
+                changes = before
+                    .as_ref()
+                    .and_then(|before| wanted.changes_since(before));
+                if begun.is_none() {
+                    *begun = self.begin(wanted, before.as_ref()).await?;
+                }
             }
             match self.commit(request, write, stamp).await {
                 Err(StoreError::Conflict(_)) => {}
-                outcome => return Ok(outcome?),
+                Err(error) => return Err(error.into()),
+                Ok(changed) => {
+                    if let Some(note) = note {
+                        note.set(changes);
+                    }
+                    return Ok(changed);
+                }
             }
         }
         Err(Refusal::Contended)

@@ -5,14 +5,17 @@ use std::{any::Any, sync::Arc};
 
 use cluster_audit::{Action, Actor, Begun, Mark};
 use cluster_rpc::guard::check_speaks_for;
-use namespaces::Namespace;
+use namespaces::{ChangeNote, Namespace};
 use proto_messages::{
     meridian::audit::v1::{
         GetAuditReplicationEntriesRequest, GetAuditReplicationEntriesResponse,
         ListAuditEntriesRequest, ListAuditEntriesResponse,
     },
     temporal::{
-        api::{common::v1::WorkflowExecution, operatorservice::v1 as operator},
+        api::{
+            common::v1::WorkflowExecution, operatorservice::v1 as operator,
+            workflowservice::v1::UpdateNamespaceRequest,
+        },
         server::api::common::v1::HistoryDlqKey,
     },
 };
@@ -56,7 +59,7 @@ impl Host {
         let target = target(message).unwrap_or_else(|| message.namespace().to_owned());
         let named = [message.namespace(), message.namespace_id()];
         let action = Action {
-            what: T::ROW.name.to_owned(),
+            what: self.action_name(T::ROW.name, message).to_owned(),
             namespace: named
                 .into_iter()
                 .find(|n| !n.is_empty())
@@ -66,6 +69,22 @@ impl Host {
             before: String::new(),
         };
         self.audit_begin_on(actor, action, namespace).await
+    }
+
+    /// An override of the witness can lose writes, so it has a name of its own.
+    fn action_name(&self, rpc: &'static str, message: &dyn Any) -> &'static str {
+        let Some(update) = message.downcast_ref::<UpdateNamespaceRequest>() else {
+            return rpc;
+        };
+        let asks = (update.update_info.as_ref())
+            .is_some_and(|info| namespaces::overrides_witness(&info.data));
+        // A tool may only send the stored value back.
+        let known = self.registry.by_name(&update.namespace.as_str().into());
+        if asks && !known.is_some_and(|known| namespaces::overrides_witness(&known.data)) {
+            "OverrideWitness"
+        } else {
+            rpc
+        }
     }
 
     /// `namespace` is the one whose record is changed.
@@ -100,7 +119,12 @@ impl Host {
     }
 
     /// Notes how it ended.
-    pub(crate) async fn audit_end(&self, told: Told, refused: Option<&Status>) {
+    pub(crate) async fn audit_end(
+        &self,
+        told: Told,
+        refused: Option<&Status>,
+        note: Option<ChangeNote>,
+    ) {
         let after = match &told.place {
             Place::Namespace(_, Some(before)) => self.manager.get_by_id(&before.id).await.ok(),
             Place::Namespace(name, None) => self.manager.get(&name.as_str().into()).await.ok(),
@@ -109,7 +133,9 @@ impl Host {
         let after = match &told.place {
             Place::Cluster(named) => self.cluster_brief(named),
             Place::Endpoint(named) => self.endpoint_brief(named).await,
-            _ => after.map(|n| n.brief()).unwrap_or_default(),
+            _ => note
+                .unwrap_or_default()
+                .append_to(after.map(|n| n.brief()).unwrap_or_default()),
         };
         let refused = refused.map(|status| format!("{:?}: {}", status.code(), status.message()));
         self.audit.end(told.begun, refused.as_deref(), after).await;

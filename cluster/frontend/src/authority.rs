@@ -2,7 +2,7 @@
 
 use cluster_authorization::Caller;
 use cluster_rpc::status;
-use namespaces::{Manager, Refusal, rules::Authority};
+use namespaces::{ChangeNote, Manager, Refusal, rules::Authority};
 use proto_rpcs::Rpc;
 use tonic::{Request, Status};
 
@@ -27,8 +27,9 @@ impl Host {
     where
         F: Future<Output = Result<T, Refusal>>,
     {
-        let attempt = |authority| change(self.manager.with_authority(authority));
         let extensions = request.extensions();
+        let note = extensions.get::<ChangeNote>();
+        let attempt = |authority| change(self.manager.for_client(authority, note.cloned()));
         let result = match extensions.get::<Caller>() {
             _ if extensions.get::<CallsAsCluster>().is_some() => attempt(Authority::Peer).await,
             None if self.is_authorized => {

@@ -13,7 +13,7 @@ use cluster_rpc::{
 };
 use cluster_runtime::overload::{Class, InFlight};
 use futures::future::BoxFuture;
-use namespaces::Namespace;
+use namespaces::{ChangeNote, Namespace};
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use proto_rpcs::{LongPoll, NEXUS_SERVICE, Priority, QuotaClass, Scope, Token};
 use proto_services::Rpc;
@@ -115,8 +115,11 @@ impl Host {
 
     async fn authorize_and_run_here<R: ServeHere>(
         &self,
-        request: Request<R>,
+        mut request: Request<R>,
     ) -> Result<Response<R::Answer>, Status> {
+        if R::ROW.is_audited {
+            request.extensions_mut().insert(ChangeNote::default());
+        }
         let (caller, message) = (request.extensions().get::<Caller>(), request.get_ref());
         let other_cluster = self.other_cluster(&request);
         let is_settled = match other_cluster {
@@ -209,10 +212,11 @@ impl Host {
             return serve(request.into_inner()).await;
         }
         let actor = origin::actor(request.metadata(), request.extensions());
+        let note = request.extensions().get::<ChangeNote>().cloned();
         let message = request.into_inner();
         let told = self.audit_begin(actor, &message).await?;
         let answer = serve(message).await;
-        self.audit_end(told, answer.as_ref().err()).await;
+        self.audit_end(told, answer.as_ref().err(), note).await;
         answer
     }
 

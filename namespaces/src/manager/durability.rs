@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use proto_ids::{ClusterName, FailoverVersion, FormatLevel, NamespaceId};
 use tokio::time::{sleep, timeout};
 
-use super::{Changed, Manager, Request};
+use super::{ChangeNote, Changed, Manager, Request};
 use crate::{
     AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Namespace,
     error::Refusal,
@@ -36,13 +36,15 @@ pub(super) struct Confirming {
     outbox: Outbox,
     peers: Arc<dyn PeerVersions>,
     authority: Authority,
+    /// Set if the call has an entry in the audit log.
+    note: Option<ChangeNote>,
 }
 
 impl Manager {
     /// Returns the same manager for clients' requests. Its changes of a synchronous namespace return
     /// only when the other cluster has merged them under the same failover version.
     ///
-    /// It has the lowest authority, until [`Self::with_authority`] raises it.
+    /// It has the lowest authority, until [`Self::for_client`] raises it.
     #[must_use]
     pub fn confirming(&self, outbox: Outbox, peers: Arc<dyn PeerVersions>) -> Self {
         Self(
@@ -54,18 +56,28 @@ impl Manager {
                 authority: Authority::Tenant {
                     may_fail_over: false,
                 },
+                note: None,
             }),
         )
     }
 
-    /// Returns the same manager for a client with this authority.
+    /// Returns the same manager for a client with this authority. A change fills the note.
     #[must_use]
-    pub fn with_authority(&self, authority: Authority) -> Self {
+    pub fn for_client(&self, authority: Authority, note: Option<ChangeNote>) -> Self {
         let mut manager = self.clone();
         if let Some(client) = &mut manager.2 {
             client.authority = authority;
+            client.note = note;
         }
         manager
+    }
+
+    /// Returns `None` if no entry in the audit log describes this manager's changes.
+    pub(super) fn change_note(&self) -> Option<ChangeNote> {
+        match &self.2 {
+            Some(client) => client.note.clone(),
+            None => self.1.is_some().then(ChangeNote::default),
+        }
     }
 
     pub(super) fn authority(&self) -> Authority {

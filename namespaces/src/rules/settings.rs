@@ -56,6 +56,19 @@ pub(crate) fn stores_stamps(topology: &Topology) -> bool {
     own.and_then(|own| own.format_level) >= Some(FormatLevel::V3)
 }
 
+/// Returns the keys of the settings that differ, such as `retention` or `data/team`, in order.
+pub(crate) fn changed_keys(before: &Namespace, after: &Namespace) -> Vec<String> {
+    let mut keys = values::differing(&values::of(before), &values::of(after));
+    keys.retain(|key| key != key::CLUSTER_ORDER);
+    keys.sort_unstable();
+    keys
+}
+
+/// Returns the key of the namespace's data that a setting's key stands for.
+pub(crate) fn data_key(setting: &str) -> Option<&str> {
+    setting.strip_prefix(key::DATA)
+}
+
 /// Returns the revision of the last change to a key of the namespace's data; 0 if it has no stamp.
 pub(crate) fn data_revision(namespace: &Namespace, data_key: &str) -> i64 {
     let stamps = namespace.setting_stamps.as_ref();

@@ -48,7 +48,7 @@ fn asked<T>(message: T) -> Request<T> {
 }
 
 /// All entries; a log that is not whole is no log.
-async fn entries(cluster: &Cluster) -> Vec<Entry> {
+pub async fn entries(cluster: &Cluster) -> Vec<Entry> {
     let mut client = AuditServiceClient::new(cluster.channel.clone());
     let read = client.list_audit_entries(ListAuditEntriesRequest::default());
     checked(&read.await.unwrap().into_inner().entries)

@@ -17,6 +17,8 @@ struct State<'a> {
     endpoint_count: Option<&'a str>,
     /// The id of the forced failover that led to this state.
     forced_failover: Option<&'a str>,
+    /// The settings whose change led to this state.
+    changed: Option<&'a str>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -76,6 +78,8 @@ impl<'a> State<'a> {
                 state.config_version = version;
             } else if let Some(count) = part.strip_prefix("Nexus endpoints ") {
                 state.endpoint_count = Some(count);
+            } else if let Some(settings) = part.strip_prefix("changed ") {
+                state.changed = Some(settings);
             } else {
                 state.forced_failover = Some(part.strip_prefix("forced failover ")?);
             }
@@ -101,6 +105,7 @@ fn title<'a>(what: &'a str, before: &State, after: &State) -> &'a str {
         // A client forces a failover with this call, but a peer also announces a switchover with it.
         "UpdateNamespace" if has_moved => "Failover",
         "DeleteNamespace" => "Namespace deletion",
+        "OverrideWitness" => "Witness overridden",
         "UpdateNamespace" => "Namespace change",
         other => other,
     }
@@ -139,8 +144,14 @@ fn differences(before: &State, after: &State) -> Vec<String> {
         let endpoints = counted(after.endpoint_count.unwrap_or("0"), "Nexus endpoint");
         sentences.push(format!("It is now the target of {endpoints}."));
     }
-    if sentences.is_empty() && before.config_version != after.config_version {
-        sentences.push("Its settings changed.".to_owned());
+    match after.changed {
+        // The sentence above has that change.
+        Some("retention") if before.retention_days != after.retention_days => {}
+        Some(settings) => sentences.push(format!("Changed: {settings}.")),
+        None if sentences.is_empty() && before.config_version != after.config_version => {
+            sentences.push("Its settings changed.".to_owned());
+        }
+        None => {}
     }
     match (before.is_in_handover, after.is_in_handover) {
         (false, true) => sentences.push("Writes are paused.".to_owned()),
@@ -205,6 +216,12 @@ mod tests {
                 WEST,
                 WEST.replace("3 days", "1 days").replace("s 0", "s 1"),
                 "Namespace change: The retention changed from 3 days to 1 day.",
+            ),
+            (
+                "OverrideWitness",
+                WEST,
+                format!("{WEST}; changed meridian.automaticFailover from on to override"),
+                "Witness overridden: Changed: meridian.automaticFailover from on to override.",
             ),
             (
                 "RegisterNamespace",

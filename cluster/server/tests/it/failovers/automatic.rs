@@ -186,3 +186,22 @@ async fn without_the_witness_a_forced_failover_needs_an_override() {
     expect(&east, 0, force).await;
     stop([east]).await;
 }
+
+#[tokio::test]
+async fn the_audit_log_names_each_loss_of_protection() {
+    simulate();
+    let sites = armed("").await;
+    expect(&sites.west, 0, "auto disable --override-witness").await;
+    expect(&sites.west, 0, "namespace update --durability async").await;
+    let log = crate::audit::entries(&sites.west).await;
+    let has = |what: &str, change: &str| {
+        let begun = log.iter().filter(|entry| entry.what == what);
+        let mut ends = begun.filter_map(|begun| log.iter().find(|end| end.ends == begun.id));
+        ends.any(|end| end.after.contains(change))
+    };
+    let overridden = "changed meridian.automaticFailover from on to override";
+    assert!(has("OverrideWitness", overridden), "{log:#?}");
+    let asynchronous = "changed meridian.durability from sync:west,east to async";
+    assert!(has("UpdateNamespace", asynchronous), "{log:#?}");
+    stop([sites.west, sites.east]).await;
+}
