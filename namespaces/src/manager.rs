@@ -315,6 +315,7 @@ impl Manager {
                 notification_version: version,
             };
             let mut write = self.decide(request, stamp).await?;
+            self.check_size(&write).await?;
             self.stamp_settings(request, &mut write).await?;
             let mut changes = None;
             if note.is_some()

@@ -16,6 +16,7 @@ mod register;
 mod replicas;
 mod replicated_deletion;
 pub(crate) mod settings;
+pub(crate) mod size;
 pub(crate) mod task_queue;
 mod update;
 mod version;

@@ -12,7 +12,7 @@ use crate::{
     deployment_records::{RecordId, Staged},
     error::Refusal,
     message,
-    rules::{Change, Stamp, task_queue},
+    rules::{Authority, Change, Stamp, size, task_queue},
 };
 
 impl Manager {
@@ -30,6 +30,18 @@ impl Manager {
         match self.0.store.namespace_get_by_name(name).await? {
             Some(row) => Ok(Some(self.0.registry.load(row).await?)),
             None => Ok(None),
+        }
+    }
+
+    /// Bounds a client's write. A merge or a job is never refused, because the clusters must converge.
+    pub(super) async fn check_size(&self, write: &Write) -> Result<(), Refusal> {
+        match write.wanted() {
+            Some(after)
+                if self.authority() != Authority::Server && !size::is_within_limit(after) =>
+            {
+                size::check(self.find(&after.id).await?.as_ref(), after)
+            }
+            _ => Ok(()),
         }
     }
 

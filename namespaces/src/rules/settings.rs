@@ -29,8 +29,11 @@ use self::{
 };
 use crate::{
     namespace::Namespace,
-    rules::{Topology, VERSION_MAX},
+    rules::{Topology, VERSION_MAX, authority::PROTECTED_KEYS},
 };
+
+/// About what the stamp of a setting adds to the row, so that many tiny settings count too.
+const STAMP_BYTES: usize = 64;
 
 /// Another cluster's copy of a namespace.
 pub(crate) struct Remote<'a> {
@@ -62,6 +65,20 @@ pub(crate) fn changed_keys(before: &Namespace, after: &Namespace) -> Vec<String>
     keys.retain(|key| key != key::CLUSTER_ORDER);
     keys.sort_unstable();
     keys
+}
+
+/// Returns the size of the settings. It omits the clusters and the protected keys, which an operator
+/// must be able to change in a namespace of any size.
+pub(crate) fn tenant_bytes(namespace: &Namespace) -> usize {
+    let is_operators = |key: &str| {
+        key == key::CLUSTER_ORDER
+            || key.starts_with(key::CLUSTER)
+            || data_key(key).is_some_and(|key| PROTECTED_KEYS.contains(&key))
+    };
+    let values = values::of(namespace).into_iter();
+    let own = values.filter(|(key, _)| !is_operators(key));
+    own.map(|(key, value)| key.len() + value.len() + STAMP_BYTES)
+        .sum()
 }
 
 /// Returns the key of the namespace's data that a setting's key stands for.

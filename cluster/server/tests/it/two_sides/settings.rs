@@ -7,7 +7,7 @@ use proto_messages::{
         command::v1::{UpsertWorkflowSearchAttributesCommandAttributes, command::Attributes},
         common::v1::SearchAttributes,
         enums::v1::{CommandType, IndexedValueType},
-        namespace::v1::NamespaceConfig,
+        namespace::v1::{NamespaceConfig, UpdateNamespaceInfo},
         operatorservice::v1 as operator,
         workflowservice::v1 as api,
     },
@@ -169,6 +169,36 @@ async fn a_deleted_name_replicates_again_to_a_cluster_that_was_cut_off() {
     assert_eq!(described(&east).await, described(&west).await);
     until("the old namespace's run is removed", async || {
         east.runs().await == [run.clone()]
+    })
+    .await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn requests_cannot_grow_a_namespace_without_bound() {
+    simulate();
+    let (west, east) = replicating().await;
+    let set = async |key: &str, bytes: usize| {
+        let request = api::UpdateNamespaceRequest {
+            namespace: "orders".into(),
+            update_info: Some(UpdateNamespaceInfo {
+                data: [(key.into(), "x".repeat(bytes))].into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        west.workflows().update_namespace(request).await.map(drop)
+    };
+    set("first", 900_000).await.unwrap();
+    set("second", 900_000).await.unwrap();
+    let refusal = set("third", 900_000).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::InvalidArgument, "{refusal}");
+    assert!(refusal.message().contains("the limit is"), "{refusal}");
+
+    set("first", 1).await.unwrap();
+    set("third", 900_000).await.unwrap();
+    until("the standby has the same settings", async || {
+        described(&west).await == described(&east).await
     })
     .await;
     stop([west, east]).await;
