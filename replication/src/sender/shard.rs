@@ -139,6 +139,9 @@ impl ShardSource {
         }
         self.progress.forget(&row.run);
         let mut message = hydrate::message(&self.shard, row, is_active).await;
+        if matches!(message, Err(SourceError::Stuck(_))) && Box::pin(self.was_erased(row)).await? {
+            message = Ok(Some(hydrate::task(row, ErasedEvents::REPORT_TYPE, None)));
+        }
         if let (Ok(Some(task)), false) = (&mut message, keeps_unwritten) {
             unwritten::remove_buffered_events(task);
         }
@@ -175,6 +178,13 @@ impl ShardSource {
         !self.is_for_temporal
             && !mutant::is(Mutant::BufferedNotCounted)
             && !peer.is_some_and(|peer| is_older(&peer))
+    }
+
+    /// Whether a deletion has erased the row's events, and another cluster has since resent the run
+    /// without them. Without the tombstone, missing events in an active cluster are damage.
+    async fn was_erased(&self, row: &QueuedTask) -> Result<bool, SourceError> {
+        Ok(hydrate::is_on_no_branch(&self.shard, row).await?
+            && self.shard.deleted_under(&row.run.run_id).await? >= Some(row.task.version))
     }
 
     /// Whether a repair has replaced the row's events. It reapplied them and resent the run.

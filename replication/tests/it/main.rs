@@ -4,6 +4,7 @@ mod closed_activities;
 mod completeness;
 mod divergence;
 mod dlq;
+mod erased_events;
 mod faults;
 mod foreign;
 mod forms;
