@@ -101,7 +101,7 @@ def check(root: Path) -> tuple[int, list[str]]:
 def main() -> int:
     argparse.ArgumentParser(description=__doc__).parse_args()
     passed, faults = check(Path(__file__).resolve().parents[2])
-    print(*faults, f"{passed} passed, {len(faults)} failed", sep="\n")
+    print(*faults, f"links: {passed} passed, {len(faults)} failed", sep="\n")
     return 1 if faults else 0
 
 
