@@ -7,7 +7,9 @@ use crate::{
 
 /// An entry has room for 1,000 characters.
 const NAMES_MAX: usize = 8;
-const TEXT_CHARS_MAX: usize = 64;
+const NAME_CHARS_MAX: usize = 64;
+/// Fits a whole synchronous phase, of which only the end may change.
+const VALUE_CHARS_MAX: usize = 128;
 
 impl Namespace {
     /// Where it is active, where it lives, and the numbers that rise with each change.
@@ -47,10 +49,13 @@ impl Namespace {
         for setting in settings::changed_keys(before, self) {
             match settings::data_key(&setting).filter(|key| PROTECTED_KEYS.contains(key)) {
                 Some(key) => {
-                    let value = |n: &Self| n.data.get(key).map_or("unset".into(), |v| plain(v));
+                    let value = |namespace: &Self| match namespace.data.get(key) {
+                        Some(value) => plain(value, VALUE_CHARS_MAX),
+                        None => "unset".into(),
+                    };
                     protected.push(format!("{key} from {} to {}", value(before), value(self)));
                 }
-                None => names.push(plain(&setting)),
+                None => names.push(plain(&setting, NAME_CHARS_MAX)),
             }
         }
         if NAMES_MAX < names.len() {
@@ -64,8 +69,8 @@ impl Namespace {
 }
 
 /// Shortens a caller's text, and keeps it from imitating other parts of an entry.
-fn plain(text: &str) -> String {
-    let chars = text.chars().take(TEXT_CHARS_MAX);
+fn plain(text: &str, chars_max: usize) -> String {
+    let chars = text.chars().take(chars_max);
     chars
         .map(|c| {
             if c == ';' || c.is_whitespace() {

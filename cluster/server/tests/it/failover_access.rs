@@ -93,6 +93,10 @@ async fn a_pause_needs_a_cluster_admin_and_is_reported() {
     };
     let register = RegisterNamespaceRequest {
         namespace: "new".into(),
+        workflow_execution_retention_period: Some(prost_types::Duration {
+            seconds: 86_400,
+            nanos: 0,
+        }),
         data: data(),
         ..Default::default()
     };

@@ -199,7 +199,7 @@ async fn the_audit_log_names_each_loss_of_protection() {
         let mut ends = begun.filter_map(|begun| log.iter().find(|end| end.ends == begun.id));
         ends.any(|end| end.after.contains(change))
     };
-    let overridden = "changed meridian.automaticFailover from on to override";
+    let overridden = "changed meridian.automaticFailover from on,interval=300 to override";
     assert!(has("OverrideWitness", overridden), "{log:#?}");
     let asynchronous = "changed meridian.durability from sync:west,east to async";
     assert!(has("UpdateNamespace", asynchronous), "{log:#?}");

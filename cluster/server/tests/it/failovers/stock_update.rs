@@ -44,10 +44,9 @@ async fn active(cluster: &Cluster) -> Value {
 /// Hands the namespace to a healthy east, and back to a west that is down.
 async fn only_a_ready_target_gets_the_namespace(west: Cluster, east: Cluster) {
     until("east is ready", async || {
-        cli(&west, "preflight --to east").await.0 == 0
+        declare_active(&west, "east").await.is_ok()
     })
     .await;
-    declare_active(&west, "east").await.unwrap();
     until("east is active", async || active(&east).await == "east").await;
     stop([west]).await;
     let refusal = declare_active(&east, "west").await.unwrap_err();
