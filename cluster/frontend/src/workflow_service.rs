@@ -14,7 +14,6 @@ mod cancel;
 mod delete;
 mod deployments;
 mod describe;
-mod failover;
 mod history;
 mod list;
 mod list_by_filter;
@@ -50,6 +49,7 @@ mod system;
 mod task_queue;
 mod terminate;
 mod update;
+mod update_namespace;
 mod workers;
 mod workflow_rules;
 

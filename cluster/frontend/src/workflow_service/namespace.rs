@@ -1,24 +1,20 @@
 //! The namespace RPCs. They are always served here: any cluster may change a namespace, and the others
 //! hear of it.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
-use namespaces::{
-    Archival, Manager, Namespace, SYNC_PHASE_KEY, SyncPhase,
-    rules::{Registration, ReplicationChange, Update},
-};
-use proto_ids::{ClusterName, NamespaceName};
+use namespaces::{Archival, Manager, Namespace, SYNC_PHASE_KEY, SyncPhase, rules::Registration};
+use proto_ids::ClusterName;
 use proto_messages::{
     temporal::api::{
-        enums::v1::{ArchivalState, NamespaceState, ReplicationState},
+        enums::v1::{ArchivalState, ReplicationState},
         namespace::v1::namespace_info::{Capabilities, Limits as ApiLimits},
-        replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
+        replication::v1::ClusterReplicationConfig,
         workflowservice::v1::{
             DeprecateNamespaceRequest, DeprecateNamespaceResponse, DescribeNamespaceRequest,
             DescribeNamespaceResponse, ListNamespacesRequest, ListNamespacesResponse,
-            RegisterNamespaceRequest, RegisterNamespaceResponse, UpdateNamespaceRequest,
-            UpdateNamespaceResponse,
+            RegisterNamespaceRequest, RegisterNamespaceResponse,
         },
     },
     time,
@@ -140,90 +136,6 @@ impl ServeHere for ListNamespacesRequest {
     }
 }
 
-impl ServeHere for UpdateNamespaceRequest {
-    /// The cluster where a namespace is active may say that it is active here from now on, and nothing else: a switchover ends
-    /// so.
-    fn is_for_clusters(&self, host: &Host, peer: &AuthenticatedPeer) -> bool {
-        let known = host.registry.by_name(&self.namespace.as_str().into());
-        let is_active = known.is_some_and(|n| peer.speaks_for(n.active_cluster.as_str()));
-        let announcement = UpdateNamespaceRequest {
-            namespace: self.namespace.clone(),
-            replication_config: Some(NamespaceReplicationConfig {
-                active_cluster_name: host.clusters.current_name().to_string(),
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        is_active && *self == announcement
-    }
-
-    async fn serve_for(
-        self,
-        host: &Host,
-        caller: Request<()>,
-    ) -> Result<UpdateNamespaceResponse, Status> {
-        check_name(host, &self.namespace)?;
-        Box::pin(super::failover::update(self, host, caller)).await
-    }
-
-    async fn serve(self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
-        self.serve_for(host, Request::new(())).await
-    }
-}
-
-/// Applies the request. With `expected_version`, only to the row that has it.
-pub(super) async fn apply_update(
-    mut request: UpdateNamespaceRequest,
-    host: &Host,
-    caller: &Request<()>,
-    expected_version: Option<i64>,
-) -> Result<UpdateNamespaceResponse, Status> {
-    if let Some(config) = &mut request.config {
-        archive::admit_update(host, &request.namespace, config).await?;
-        for (field, name) in &config.custom_search_attribute_aliases {
-            validate::storable("CustomSearchAttributeAliases", field)?;
-            validate::storable("CustomSearchAttributeAliases", name)?;
-        }
-    }
-    let info = request.update_info.unwrap_or_default();
-    let replication = request.replication_config.unwrap_or_default();
-    let wanted = Update {
-        state: NamespaceState::try_from(info.state)
-            .map_err(|_| status::invalid_argument("Invalid namespace state update."))?,
-        description: info.description,
-        owner_email: info.owner_email,
-        data: without_server_keys(info.data),
-        config: request.config,
-        delete_bad_binary: request.delete_bad_binary,
-        replication: ReplicationChange {
-            expected_version,
-            ..replication_change(replication)?
-        },
-        promote: request.promote_namespace,
-    };
-    let namespace = update_as(host, caller, &request.namespace.into(), &wanted).await?;
-    let told = described(host, &namespace);
-    Ok(UpdateNamespaceResponse {
-        namespace_info: told.namespace_info,
-        config: told.config,
-        replication_config: told.replication_config,
-        failover_version: told.failover_version,
-        is_global_namespace: told.is_global_namespace,
-    })
-}
-
-/// Updates the namespace with the caller's authority.
-pub(super) async fn update_as(
-    host: &Host,
-    caller: &Request<()>,
-    name: &NamespaceName,
-    wanted: &Update,
-) -> Result<Arc<Namespace>, Status> {
-    let update = |manager: Manager| async move { manager.update(name, wanted.clone()).await };
-    host.change_as(caller, UpdateNamespaceRequest::ROW, name.as_str(), update)
-        .await
-}
-
 impl ServeHere for DeprecateNamespaceRequest {
     async fn serve(self, host: &Host) -> Result<DeprecateNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
@@ -304,34 +216,19 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
 }
 
 /// Drops the key that only the server writes, which tools send back too.
-fn without_server_keys(mut data: HashMap<String, String>) -> HashMap<String, String> {
+pub(super) fn without_server_keys(mut data: HashMap<String, String>) -> HashMap<String, String> {
     data.remove(SYNC_PHASE_KEY);
     data
 }
 
-fn replication_change(config: NamespaceReplicationConfig) -> Result<ReplicationChange, Status> {
-    let handover = match ReplicationState::try_from(config.state) {
-        Ok(ReplicationState::Unspecified) => None,
-        Ok(ReplicationState::Normal) => Some(false),
-        Ok(ReplicationState::Handover) => Some(true),
-        Err(_) => return Err(status::invalid_argument("Invalid replication state.")),
-    };
-    Ok(ReplicationChange {
-        active_cluster: config.active_cluster_name.into(),
-        clusters: names(config.clusters),
-        handover,
-        ..Default::default()
-    })
-}
-
-fn names(clusters: Vec<ClusterReplicationConfig>) -> Vec<ClusterName> {
+pub(super) fn names(clusters: Vec<ClusterReplicationConfig>) -> Vec<ClusterName> {
     clusters
         .into_iter()
         .map(|c| c.cluster_name.into())
         .collect()
 }
 
-fn check_name(host: &Host, name: &str) -> Result<(), Status> {
+pub(super) fn check_name(host: &Host, name: &str) -> Result<(), Status> {
     if name.is_empty() {
         return Err(status::invalid_argument("Namespace not set on request."));
     }
