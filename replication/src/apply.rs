@@ -175,7 +175,7 @@ impl Applier {
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
             namespace = %at.namespace.name, workflow_id = %incoming.key.workflow_id,
             run_id = %incoming.key.run_id);
-        self.dispatch(&at, incoming, progress)
+        self.dispatch(&at, incoming, &claim, progress)
             .instrument(span)
             .await
     }
@@ -184,6 +184,7 @@ impl Applier {
         &self,
         at: &ApplyTarget,
         incoming: IncomingTask,
+        claim: &Claim,
         progress: &mut Progress,
     ) -> Result<ApplyResponse, Status> {
         let key = incoming.key;
@@ -191,7 +192,7 @@ impl Applier {
             Kind::History(history) => self.history(at, &key, *history, progress).await?,
             Kind::Activity(attributes) => self.activity(at, &key, &attributes, progress).await?,
             Kind::State(state) => Box::pin(self.state(at, &key, *state, progress)).await?,
-            Kind::Delete => Box::pin(self.delete(at, &key)).await?,
+            Kind::Delete => Box::pin(self.delete(at, &key, claim.highest)).await?,
             Kind::Standalone(Some(told)) => {
                 Box::pin(self.standalone(at, &key, &told, progress)).await?
             }

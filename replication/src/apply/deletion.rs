@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, time::Duration};
 use cluster_core::{MutableState, Task, TaskKind};
 use cluster_shard::{ReadError, Txn};
 use proto_ids::{
-    ClusterName, RunKey,
+    ClusterName, FailoverVersion, RunKey,
     mutant::{self, Mutant},
 };
 use proto_messages::{
@@ -44,7 +44,13 @@ use crate::resend::resend_last_batch;
 const RESEND_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Applier {
-    pub(super) async fn delete(&self, at: &ApplyTarget, key: &RunKey) -> Result<Outcome, Status> {
+    /// Applies a deletion that the source made under `version`.
+    pub(super) async fn delete(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+        version: FailoverVersion,
+    ) -> Result<Outcome, Status> {
         if at
             .namespace
             .is_active_in(&self.deps().clusters.current_name())
@@ -55,11 +61,17 @@ impl Applier {
                 .replicate(&key.namespace_id, &key.workflow_id, take_over);
             return taken.await.map_err(|error| status::txn(error, key));
         }
-        let may_be_kept = !at.namespace.is_active_in(&at.source)
+        let is_from_standby = !at.namespace.is_active_in(&at.source);
+        // Even if the source is active again, this cluster may have been active in between, and have
+        // resent the run to a third cluster that had already applied the deletion.
+        let may_be_resent =
+            2 < at.namespace.clusters.len() && version < at.namespace.failover_version;
+        let is_late = (is_from_standby || may_be_resent)
             && !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
-        if may_be_kept {
+        if is_late {
             Box::pin(self.forward_deletion(at, key)).await?;
         }
+        let may_be_kept = is_late && is_from_standby;
         let removal = may_be_kept.then(|| at.shard.begin_removal());
         let deleted = at.shard.delete_run_for_good(key).await;
         deleted.map_err(status::shard)?;

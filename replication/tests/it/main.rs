@@ -2,9 +2,9 @@
 
 mod closed_activities;
 mod completeness;
+mod deletions;
 mod divergence;
 mod dlq;
-mod erased_events;
 mod faults;
 mod foreign;
 mod forms;
