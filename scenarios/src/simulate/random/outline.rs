@@ -323,6 +323,11 @@ impl Script {
                 };
                 for target in targets {
                     self.fail_over(target, by, after_ms);
+                    // A command refuses to continue if it hears of another failover during its checks.
+                    if is_double && by == "command" && fault == Fault::SlowLinks {
+                        let name = self.clusters[target];
+                        self.add("expect_active", &[("cluster", name), ("within", "90s")]);
+                    }
                 }
                 self.repair(fault, active);
             }
