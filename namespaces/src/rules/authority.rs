@@ -91,7 +91,7 @@ fn protected_changes(before: Option<&Namespace>, after: &Namespace) -> Vec<Prote
         changes.push(ProtectedChange::StandbyRemoval);
     }
     if before.failover_version != after.failover_version {
-        // The server lowers the phase when a restored cluster resumes, whoever asks for that.
+        // The server, not the caller, lowers the phase when a restored cluster resumes.
         changes.retain(|change| *change != ProtectedChange::Key(SYNC_PHASE_KEY));
         changes.push(ProtectedChange::Failover);
         let is_forced = before.rewind_version != after.rewind_version;

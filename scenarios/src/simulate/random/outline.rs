@@ -323,7 +323,7 @@ impl Script {
                 };
                 for target in targets {
                     self.fail_over(target, by, after_ms);
-                    // A command refuses to continue if it hears of another failover during its checks.
+                    // A command refuses to continue if another failover arrives during its checks.
                     if is_double && by == "command" && fault == Fault::SlowLinks {
                         let name = self.clusters[target];
                         self.add("expect_active", &[("cluster", name), ("within", "90s")]);
