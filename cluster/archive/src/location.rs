@@ -122,7 +122,7 @@ impl Location {
     /// A probe never creates the archive.
     pub(crate) async fn probe(&self, name: &str) -> Result<()> {
         const TEXT: &[u8] = b"Meridian writes this object to check its access.\n";
-        self.put(name, TEXT.to_vec()).await?;
+        self.put(name, Bytes::from_static(TEXT)).await?;
         // Listing is a permission of its own in a bucket, and slow in a large directory.
         if self.directory().is_none() {
             self.list(name, None).await?;
@@ -149,10 +149,10 @@ impl Location {
         }
     }
 
-    pub(crate) async fn put(&self, name: &str, data: Vec<u8>) -> Result<()> {
+    pub(crate) async fn put(&self, name: &str, data: Bytes) -> Result<()> {
         match &self.storage {
             Storage::Directory(files) => files.publish(files.append(None, data).await?, name).await,
-            Storage::Bucket(bucket) => bucket.put(name, data.into()).await,
+            Storage::Bucket(bucket) => bucket.put(name, data).await,
         }
     }
 

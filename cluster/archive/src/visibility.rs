@@ -46,7 +46,7 @@ pub struct ArchivedRuns {
 impl VisibilityArchive<'_> {
     /// Stores the record, whose custom search attributes have their public names.
     pub async fn put(&self, record: &VisibilityRecord) -> Result<()> {
-        let data = record::encode(record, self.namespace)?;
+        let data = Bytes::from(record::encode(record, self.namespace)?);
         let names = self.location.layout.visibility(record);
         let location = self.location.for_workflow(record.workflow_id.as_str());
         let puts = names.iter().map(|name| location.put(name, data.clone()));

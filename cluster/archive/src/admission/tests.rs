@@ -48,7 +48,7 @@ async fn enable(archives: &Archives, path: &Path, others: &[Arc<Namespace>]) -> 
 
 async fn write(archives: &Archives, path: &Path) -> Result<()> {
     let location = archives.for_writing(Kind::History, &at(path))?.unwrap();
-    location.put("folder/run", vec![1]).await
+    location.put("folder/run", vec![1].into()).await
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Writes a history batch by batch. The close event is written last, so an interrupted write never
 //! looks complete.
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 use proto_messages::{Wire, temporal::api::history::v1::History};
 use serde_json::json;
 
@@ -19,8 +19,9 @@ pub struct HistoryWriter<'a> {
     namespace: &'a str,
     file: Option<PartialFile>,
     part: u64,
-    /// The part's JSON so far.
-    buffer: Vec<u8>,
+    /// The part's JSON so far. All parts share one allocation: the allocator keeps freed blocks of
+    /// this size for a while, so a buffer for each part would multiply the memory that a run takes.
+    buffer: BytesMut,
     /// The part's first event.
     first: EventMark,
     last: EventMark,
@@ -40,7 +41,7 @@ impl<'a> HistoryWriter<'a> {
             namespace,
             file: None,
             part: 0,
-            buffer: Vec::new(),
+            buffer: BytesMut::new(),
             first: EventMark::default(),
             last: EventMark::default(),
         }
@@ -74,9 +75,9 @@ impl<'a> HistoryWriter<'a> {
             Layout::S3 => r#"{"body":["#,
             Layout::File | Layout::Gcs => "[",
         };
-        self.buffer.extend(separator.as_bytes());
-        serde_json::to_writer(&mut self.buffer, &json::serializable::<History>(batch)?)
-            .map_err(ArchiveError::invalid)
+        self.buffer.extend_from_slice(separator.as_bytes());
+        let batch = json::serializable::<History>(batch)?;
+        serde_json::to_writer((&mut self.buffer).writer(), &batch).map_err(ArchiveError::invalid)
     }
 
     /// Returns when the whole history is durable.
@@ -89,14 +90,16 @@ impl<'a> HistoryWriter<'a> {
     }
 
     async fn write_part(&mut self, ending: Ending) -> Result<()> {
-        let (location, mut data) = (self.target.location, std::mem::take(&mut self.buffer));
+        let location = self.target.location;
         match (location.layout, ending) {
             (Layout::S3, _) => {
-                data.extend(format!(r#"],"header":{}}}"#, self.header(ending)).bytes())
+                let header = format!(r#"],"header":{}}}"#, self.header(ending));
+                self.buffer.extend_from_slice(header.as_bytes());
             }
             (Layout::File, Ending::More) => {}
-            (Layout::File | Layout::Gcs, _) => data.push(b']'),
+            (Layout::File | Layout::Gcs, _) => self.buffer.put_u8(b']'),
         }
+        let data = self.buffer.split().freeze();
         match location.directory() {
             Some(directory) => self.file = Some(directory.append(self.file.take(), data).await?),
             None => {
@@ -105,6 +108,8 @@ impl<'a> HistoryWriter<'a> {
             }
         }
         self.part += 1;
+        // Moves to the start of the allocation, unless the store still holds the written part.
+        let _ = self.buffer.try_reclaim(self.buffer.capacity() + 1);
         Ok(())
     }
 

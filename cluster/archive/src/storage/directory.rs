@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use tempfile::NamedTempFile;
 use tokio::sync::Semaphore;
 
@@ -90,7 +91,7 @@ impl Directory {
     pub(crate) async fn append(
         &self,
         file: Option<PartialFile>,
-        data: Vec<u8>,
+        data: Bytes,
     ) -> Result<PartialFile> {
         let modes = self.modes;
         self.blocking("", move |root| {
