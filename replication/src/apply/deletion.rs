@@ -30,7 +30,7 @@ use proto_replication::{
     },
 };
 use replication_ndc::runs::survives_deletion;
-use replication_peer::{dlq::CATEGORY, remotes::request, wire};
+use replication_peer::{dlq::CATEGORY, remotes::request, tally::is_passing, wire};
 use tonic::{Code, Status};
 
 use super::{
@@ -40,8 +40,8 @@ use super::{
 };
 use crate::resend::resend_last_batch;
 
-/// How long a standby waits for the active cluster to accept a request to resend a run.
-const RESEND_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a standby waits for the active cluster to describe a run, or to agree to resend it.
+const ACTIVE_CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Applier {
     /// Applies a deletion that the source made under `version`.
@@ -80,7 +80,7 @@ impl Applier {
             removal.finish_with_loss();
             // A third cluster may have received the active cluster's resent copy before the deletion.
             let resend = self.request_resend(at, &at.namespace.active_cluster, key);
-            let requested = tokio::time::timeout(RESEND_REQUEST_TIMEOUT, resend);
+            let requested = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, resend);
             if !matches!(requested.await, Ok(Ok(()))) {
                 tracing::info!(run = %key, remote_cluster = %at.namespace.active_cluster,
                     "cannot ask the active cluster whether it keeps a deleted run; the next comparison resends it if so");
@@ -91,11 +91,30 @@ impl Applier {
 
     /// Sends the deletion to the other clusters if the active cluster does not have the run, and so
     /// cannot decide. While this cluster was active, it may have sent its copy back to the source.
+    ///
+    /// Fails while the active cluster does not respond, so that the puller retries. The deletion
+    /// cannot be forwarded later, because forwarding needs the local copy.
     async fn forward_deletion(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
-        let described = self.describe_run(at, &at.namespace.active_cluster, key);
-        let described = tokio::time::timeout(RESEND_REQUEST_TIMEOUT, described).await;
-        if !matches!(described, Ok(Ok(None))) {
-            return Ok(());
+        let active = &at.namespace.active_cluster;
+        let described = self.describe_run(at, active, key);
+        let described = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, described)
+            .await
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the call timed out")));
+        match described {
+            Ok(None) => {}
+            Ok(Some(_)) => return Ok(()),
+            Err(error) if is_passing(&error) => {
+                return Err(Status::unavailable(format!(
+                    "cannot ask the active cluster {active} whether it keeps the deleted run {key}: {}",
+                    error.message()
+                )));
+            }
+            // A retry would be refused too, and the deletion would never be applied here.
+            Err(error) => {
+                tracing::warn!(run = %key, remote_cluster = %active, %error,
+                    "the active cluster refuses to describe a deleted run; a third cluster may keep the run");
+                return Ok(());
+            }
         }
         let forward = async |txn: &mut Txn| {
             if txn.peek(&key.run_id).await?.is_some() {

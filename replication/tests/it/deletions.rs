@@ -1,13 +1,14 @@
 //! Deletions that cross failovers.
 
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
-use replication_peer::wire::ErasedEvents;
+use proto_replication::meridian::replication::v1::ApplyRequest;
+use replication_peer::{ledger::LedgerStore, wire::ErasedEvents};
 
 use crate::{
     forms::Stream,
     losing_side::deliver,
     reapplying::RUN,
-    world::{World, key, namespace},
+    world::{NAMESPACE, World, key, namespace},
 };
 
 #[tokio::test]
@@ -56,5 +57,59 @@ async fn a_standby_forwards_a_deletion_that_is_older_than_the_last_failover() {
         let mut types = tasks.iter().map(|task| task.task_type());
         let has_deletion = types.any(|it| it == ReplicationTaskType::DeleteExecutionTask);
         assert_eq!(has_deletion, is_forwarded, "version {version}");
+    }
+}
+
+#[tokio::test]
+async fn a_late_deletion_waits_until_the_active_cluster_responds() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (world.west, world.east);
+    west.start("wf", RUN).await;
+    deliver(&west, &east).await;
+    let shard = west.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    shard.repeat_deletions(None).await.unwrap();
+    let deletion = Stream::all(&west, &east).await.pop().unwrap();
+    assert_eq!(
+        deletion.task_type(),
+        ReplicationTaskType::DeleteExecutionTask
+    );
+
+    let mut of_three = namespace("west", 11);
+    of_three.clusters.push("north".into());
+    east.registry.set(vec![of_three]);
+    west.stop().await;
+    let request = ApplyRequest {
+        shard_id: 1,
+        source_cluster: "west".into(),
+        task: Some(deletion),
+        ..Default::default()
+    };
+
+    let error = east.client.apply(request).await.unwrap_err();
+    assert_eq!(error.code(), tonic::Code::Unavailable, "{error}");
+    // Only a cluster that still has the run forwards its deletion.
+    assert!(east.read("wf", RUN, |_| ()).await.is_some());
+}
+
+#[tokio::test]
+async fn only_their_writer_gets_the_events_of_a_deleted_run_listed() {
+    // Version 3 belongs to a third cluster, so west only relays its events.
+    for (version, is_listed) in [(1, true), (3, false)] {
+        let world = World::new(1, 1).await;
+        let (west, east) = (&world.west, &world.east);
+        world.fail_over("west", version);
+        west.start("wf", RUN).await;
+        deliver(west, east).await;
+        west.signal("wf", RUN, "late").await;
+        world.fail_over("east", 12);
+        let shard = east.shard("wf").await;
+        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+
+        deliver(west, east).await;
+
+        let ledger = LedgerStore::new(east.rows.store().record);
+        let entries = ledger.list_workflow(&NAMESPACE.into(), "wf").await.unwrap();
+        assert_eq!(!entries.is_empty(), is_listed, "{entries:?}");
     }
 }

@@ -652,6 +652,13 @@ impl Cluster {
     }
 }
 
+impl Cluster {
+    /// Stops its shards and closes its port.
+    pub async fn stop(self) {
+        assert!(self.tasks.shutdown(Duration::from_secs(5)).await);
+    }
+}
+
 impl Pulling {
     /// The network breaks.
     pub async fn stop(self) {

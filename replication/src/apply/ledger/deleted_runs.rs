@@ -21,9 +21,12 @@ impl Applier {
         batches: &[EventBatch],
     ) -> Result<(), Status> {
         let here = self.here();
-        let late = batches
-            .iter()
-            .filter(|b| is_late(&at.namespace, b.version(), &here));
+        // A third cluster relays a whole run, with the events that this cluster had before the
+        // deletion. Only the writer's own stream shows which events are late.
+        let late = batches.iter().filter(|batch| {
+            is_late(&at.namespace, batch.version(), &here)
+                && here.clusters.cluster_of(batch.version()) == at.source
+        });
         let entries = late.flat_map(|batch| &batch.events).filter_map(|event| {
             let late = LateEvent {
                 event,
