@@ -5,10 +5,10 @@
 use std::collections::HashMap;
 
 use async_trait::async_trait;
+use namespaces_keys::{AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Policy, Setting};
 use proto_ids::ClusterName;
-use replication_witness_rules::{POLICY_KEY, Policy, Setting};
 
-use crate::{durability::DURABILITY_KEY, error::Refusal, namespace::Namespace};
+use crate::{error::Refusal, namespace::Namespace};
 
 /// The witness, as far as changes of namespaces need it.
 #[async_trait]
@@ -20,15 +20,12 @@ pub trait Revoker: Send + Sync {
 impl Namespace {
     /// Returns the stored setting. One that this release cannot read counts as overridden.
     pub fn automatic_setting(&self) -> Setting {
-        let stored = self.data.get(POLICY_KEY);
-        stored.map_or(Setting::Off, |text| {
-            text.parse().unwrap_or(Setting::Overridden)
-        })
+        Setting::read(&self.data).unwrap_or(Setting::Overridden)
     }
 
     /// Returns the setting as it is stored, which the witness's register repeats.
     pub fn stored_policy(&self) -> Option<&str> {
-        self.data.get(POLICY_KEY).map(String::as_str)
+        self.data.get(AUTOMATIC_FAILOVER_KEY).map(String::as_str)
     }
 
     /// Returns the policy, if it is on and the namespace has a synchronous standby.
@@ -56,14 +53,13 @@ impl Namespace {
             && after.automatic_setting() != Setting::Overridden
             && (self.rewind_version != after.rewind_version
                 || is_changed(DURABILITY_KEY)
-                || is_changed(POLICY_KEY))
+                || is_changed(AUTOMATIC_FAILOVER_KEY))
     }
 }
 
 /// Whether a namespace's data, or an update's, turns automatic failover off without the witness.
 pub fn overrides_witness(data: &HashMap<String, String>) -> bool {
-    data.get(POLICY_KEY)
-        .is_some_and(|text| text.parse() == Ok(Setting::Overridden))
+    Setting::read(data) == Ok(Setting::Overridden)
 }
 
 /// Validates a change of the policy.
@@ -72,12 +68,13 @@ pub(crate) fn check(
     before: Option<&Namespace>,
     after: &Namespace,
 ) -> Result<(), Refusal> {
-    let stored = before.and_then(|before| before.data.get(POLICY_KEY));
-    let Some(wanted) = after.data.get(POLICY_KEY).filter(|v| Some(*v) != stored) else {
+    let stored = before.and_then(|before| before.data.get(AUTOMATIC_FAILOVER_KEY));
+    if after.data.get(AUTOMATIC_FAILOVER_KEY) == stored {
         return Ok(());
-    };
+    }
     let name = &after.name;
-    let problem = match wanted.parse().map_err(Refusal::Invalid)? {
+    let wanted = Setting::read(&after.data).map_err(|error| Refusal::Invalid(error.to_string()))?;
+    let problem = match wanted {
         Setting::Overridden => return Ok(()),
         _ if before.is_some() && !after.is_active_in(here) => format!(
             "automatic failover of namespace {name} can be changed only in its active cluster {}",
@@ -97,7 +94,10 @@ mod tests {
     use super::*;
 
     fn with(pairs: &[(&str, &str)]) -> Namespace {
-        let all = [(DURABILITY_KEY, "sync:west,east"), (POLICY_KEY, "on")];
+        let all = [
+            (DURABILITY_KEY, "sync:west,east"),
+            (AUTOMATIC_FAILOVER_KEY, "on"),
+        ];
         let all = all.iter().chain(pairs);
         Namespace {
             data: all
@@ -119,8 +119,8 @@ mod tests {
         moved.rewind_version = 2.into();
         assert!(before.needs_revocation(&moved));
         assert!(before.needs_revocation(&with(&[(DURABILITY_KEY, "async")])));
-        assert!(before.needs_revocation(&with(&[(POLICY_KEY, "off")])));
-        assert!(!before.needs_revocation(&with(&[(POLICY_KEY, "override")])));
+        assert!(before.needs_revocation(&with(&[(AUTOMATIC_FAILOVER_KEY, "off")])));
+        assert!(!before.needs_revocation(&with(&[(AUTOMATIC_FAILOVER_KEY, "override")])));
         assert!(!before.needs_revocation(&with(&[("team", "payments")])));
     }
 
@@ -130,7 +130,7 @@ mod tests {
             check(
                 &here.into(),
                 Some(&with(&[])),
-                &with(&[(POLICY_KEY, value)]),
+                &with(&[(AUTOMATIC_FAILOVER_KEY, value)]),
             )
             .is_ok()
         };

@@ -25,6 +25,7 @@ mod reconnect_timeout;
 mod reconnected_workers;
 mod record;
 mod registry;
+pub mod replication_pause;
 pub mod rules;
 mod suspect_versions;
 mod write_right;
@@ -33,19 +34,20 @@ pub use automatic::{Revoker, overrides_witness};
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use deployment_records::DeploymentRecords;
-pub use durability::{
-    DURABILITY_KEY, DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPhase, Synchronous,
-};
+pub use durability::Synchronous;
 pub use error::Refusal;
 pub use manager::{ChangeNote, Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
+pub use namespaces_keys::{
+    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, DatabasePair, DurabilityRequest, PhaseRecord, Policy,
+    RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
+};
 pub use pause::Pause;
-pub use reconnect_timeout::{RECONNECT_TIMEOUT_KEY, ReconnectTimeout, ReconnectWindow};
+pub use reconnect_timeout::{ReconnectTimeout, ReconnectWindow};
 pub use reconnected_workers::{ReconnectedWorkers, WorkerState};
 pub use record::RecordError;
 pub use registry::{PacedWatch, REFRESH_INTERVAL, Registry};
-pub use replication_witness_rules::POLICY_KEY as AUTOMATIC_FAILOVER_KEY;
 pub use suspect_versions::SuspectVersions;
 pub use write_right::{HostView, WriteRight};
 
@@ -61,6 +63,3 @@ pub const SYSTEM_NAMESPACE: &str = "temporal-system";
 
 /// The id of the namespace that belongs to the server itself; the same in every cluster.
 pub const SYSTEM_NAMESPACE_ID: &str = "32049b68-7872-4094-8e63-d0dd59896a83";
-
-/// The key in a namespace's data that pauses its replication. Only cluster admins may set it.
-pub const REPLICATION_PAUSE_KEY: &str = "meridian.replicationPausedUntil";

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use namespaces_keys::{RECONNECT_TIMEOUT_KEY, ReconnectSetting};
 use proto_ids::{ClusterName, FailoverVersion, FormatLevel};
 
 use crate::{
@@ -12,12 +13,6 @@ use crate::{
     namespace::Namespace,
     rules::{Topology, settings},
 };
-
-/// The key in a namespace's data. Its value is a duration or `off`.
-pub const RECONNECT_TIMEOUT_KEY: &str = "meridian.workerReconnectTimeout";
-
-const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 
 /// The setting, when it is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +36,8 @@ pub struct ReconnectWindow {
 impl Namespace {
     /// Returns the worker reconnect timeout. A value that this release would refuse counts as off.
     pub fn reconnect_timeout(&self) -> Option<ReconnectTimeout> {
-        let duration = parse(self.data.get(RECONNECT_TIMEOUT_KEY)?).ok()??;
         Some(ReconnectTimeout {
-            duration,
+            duration: ReconnectSetting::timeout(&self.data)?,
             revision: settings::data_revision(self, RECONNECT_TIMEOUT_KEY),
         })
     }
@@ -61,19 +55,6 @@ impl Namespace {
     }
 }
 
-/// Returns `None` for `off`.
-fn parse(text: &str) -> Result<Option<Duration>, Refusal> {
-    if text == "off" {
-        return Ok(None);
-    }
-    match proto_ids::parse_duration(text) {
-        Some(duration) if (TIMEOUT_MIN..=TIMEOUT_MAX).contains(&duration) => Ok(Some(duration)),
-        _ => Err(Refusal::Invalid(format!(
-            "the worker reconnect timeout ({RECONNECT_TIMEOUT_KEY}) must be off, or a duration from 1s to 1h"
-        ))),
-    }
-}
-
 /// Validates a change of the timeout. `before` is `None` for a new namespace.
 pub(crate) fn check(
     topology: &Topology,
@@ -81,10 +62,11 @@ pub(crate) fn check(
     after: &Namespace,
 ) -> Result<(), Refusal> {
     let stored = before.and_then(|before| before.data.get(RECONNECT_TIMEOUT_KEY));
-    let Some(wanted) = after.data.get(RECONNECT_TIMEOUT_KEY) else {
+    if after.data.get(RECONNECT_TIMEOUT_KEY) == stored {
         return Ok(());
-    };
-    if Some(wanted) == stored || parse(wanted)?.is_none() {
+    }
+    let wanted = ReconnectSetting::read(&after.data);
+    if wanted.map_err(|error| Refusal::Invalid(error.to_string()))? == ReconnectSetting::Off {
         return Ok(());
     }
     if !after.is_replicated() {

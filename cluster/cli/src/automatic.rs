@@ -8,6 +8,7 @@ use std::{
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum, builder::NonEmptyStringValueParser};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
+use namespaces_keys::{Policy, Setting};
 use proto_failover::meridian::failover::v1::{
     AutomaticState, GetAutomaticFailoverRequest, GetAutomaticFailoverResponse,
 };
@@ -15,7 +16,6 @@ use proto_ids::duration_argument;
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo, workflowservice::v1::UpdateNamespaceRequest,
 };
-use replication_witness_rules::{POLICY_KEY, Policy, Setting};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -198,7 +198,7 @@ async fn set(server: &Server, namespace: &str, setting: Setting) -> anyhow::Resu
     let request = UpdateNamespaceRequest {
         namespace: namespace.to_owned(),
         update_info: Some(UpdateNamespaceInfo {
-            data: [(POLICY_KEY.to_owned(), setting.to_string())].into(),
+            data: setting.to_data(),
             ..Default::default()
         }),
         ..Default::default()

@@ -302,7 +302,7 @@ impl From<DescribeNamespaceResponse> for Shown {
             } else {
                 "async"
             },
-            sync_phase: sync.phase,
+            sync_phase: sync.phase.map(|phase| phase.name().to_owned()),
             sync_standby: sync.standby,
             worker_reconnect_timeout: reconnect_timeout::described(&info.data),
             name: info.name,

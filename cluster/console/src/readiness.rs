@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
+use namespaces_keys::{ReconnectSetting, SyncPhase};
 use proto_failover::meridian::failover::v1::{LossWindow, Readiness, ReadinessState, Verdict};
 use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceResponse;
 use proto_replication::meridian::replication::v1::{Verification, verification::State};
@@ -24,9 +25,9 @@ pub(crate) struct Namespace {
     pub standbys: Vec<String>,
     pub failover_version: i64,
     /// Set for a synchronous namespace.
-    pub sync_phase: Option<String>,
+    pub sync_phase: Option<SyncPhase>,
     /// Set if the attempts of workers that do not reconnect after a takeover time out.
-    pub worker_reconnect_timeout: Option<String>,
+    pub worker_reconnect_timeout: Option<Duration>,
 }
 
 /// The state of one standby of a namespace.
@@ -48,10 +49,8 @@ impl From<DescribeNamespaceResponse> for Namespace {
             .into_iter()
             .map(|cluster| cluster.cluster_name);
         Self {
-            sync_phase: info.data.get("meridian.syncPhase").cloned(),
-            worker_reconnect_timeout: (info.data.get("meridian.workerReconnectTimeout"))
-                .filter(|value| *value != "off")
-                .cloned(),
+            sync_phase: SyncPhase::described(&info.data),
+            worker_reconnect_timeout: ReconnectSetting::timeout(&info.data),
             name: info.name,
             id: info.id,
             standbys: clusters.filter(|cluster| *cluster != active).collect(),

@@ -1,14 +1,12 @@
 //! Validates a change of a namespace's durability, and the changes that would end its guarantee.
 
 use cluster_runtime::terminal::shell_option;
+use namespaces_keys::{
+    DURABILITY_KEY, DurabilityRequest, PhaseRecord, REPLICATION_PAUSE_KEY, SyncPair, SyncPhase,
+};
 use proto_ids::ClusterName;
 
-use crate::{
-    REPLICATION_PAUSE_KEY,
-    durability::{DURABILITY_KEY, PhaseRecord, SyncPhase},
-    error::Refusal,
-    namespace::Namespace,
-};
+use crate::{error::Refusal, namespace::Namespace};
 
 /// Completes the requested durability in `after`, which may be `sync` or `sync:STANDBY`.
 pub(super) fn apply(
@@ -28,7 +26,9 @@ pub(super) fn apply(
         let current = before.and_then(|before| before.synchronous()?.standby);
         let complete = match standby_for(&wanted, current, after)? {
             Some(standby) if Some(&standby) == current => stored.clone().unwrap_or_default(),
-            Some(standby) => format!("sync:{},{standby}", after.active_cluster),
+            Some(standby) => {
+                SyncPair::new(after.active_cluster.as_str(), standby.as_str()).to_string()
+            }
             None => wanted,
         };
         if Some(&complete) != stored.as_ref() {
@@ -75,15 +75,15 @@ fn standby_for(
 ) -> Result<Option<ClusterName>, Refusal> {
     let (name, active) = (&namespace.name, &namespace.active_cluster);
     let mut candidates = Vec::from_iter(namespace.clusters.iter().filter(|c| *c != active));
-    match wanted.split_once(':').unwrap_or((wanted, "")) {
-        ("async", "") => return Ok(None),
-        ("sync", "") => {
+    match DurabilityRequest::parse(wanted) {
+        Some(DurabilityRequest::Async) => return Ok(None),
+        Some(DurabilityRequest::Sync) => {
             if let Some(current) = current.filter(|current| candidates.contains(current)) {
                 candidates = vec![current];
             }
         }
-        ("sync", names) => candidates.retain(|c| names.split(',').any(|n| n == c.as_str())),
-        _ => {
+        Some(named) => candidates.retain(|cluster| named.allows(cluster.as_str())),
+        None => {
             return Err(Refusal::Invalid(format!(
                 "{DURABILITY_KEY} must be async, sync or sync:STANDBY"
             )));

@@ -12,7 +12,7 @@ use cluster_rpc::{
     origin, status,
 };
 use cluster_runtime::task::{TaskKind, Tasks};
-use namespaces::{Namespace, Registry};
+use namespaces::{Namespace, Registry, replication_pause};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, ShardId};
 use proto_messages::{temporal::api::workflowservice::v1::DescribeNamespaceRequest, time};
 use proto_replication::meridian::replication::v1::*;
@@ -23,7 +23,7 @@ use proto_services::{
         replication_extension_service_server::ReplicationExtensionService,
     },
 };
-use replication_peer::{dlq::ReplicationDlq, pause, remotes, replaced::ReplacedCopies, tally};
+use replication_peer::{dlq::ReplicationDlq, remotes, replaced::ReplacedCopies, tally};
 use replication_verify::{
     compared::check_completeness, completeness::Check, lacking::lacking,
     progress::unacknowledged_shards,
@@ -314,7 +314,8 @@ impl ReplicationExtensionService for Extension {
         let mut response = Response::new(self.verifications(&request).await?);
         let name = request.get_ref().namespace.as_str();
         let namespace = self.0.registry.by_name(&name.into());
-        let paused = namespace.and_then(|namespace| pause::describe(&namespace, self.wall_time()));
+        let paused = namespace
+            .and_then(|namespace| replication_pause::describe(&namespace, self.wall_time()));
         add_warnings(response.metadata_mut(), paused);
         Ok(response)
     }

@@ -22,7 +22,6 @@ pub mod digest;
 pub mod dlq;
 pub mod last_task;
 pub mod ledger;
-pub mod pause;
 pub mod releases;
 pub mod remotes;
 pub mod replaced;

@@ -9,11 +9,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use cluster_runtime::SharedClock;
 use cluster_shard::{QueuedTask, Shard};
-use namespaces::{Clusters, Namespace};
+use namespaces::{Clusters, Namespace, replication_pause};
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, FormatLevel, RangeId, ShardId, Timestamp};
 use proto_messages::{Wire, temporal::server::api::persistence::v1::ReplicationTaskInfo};
-use replication_peer::pause;
 use schema_store::{StoreError, record::RecordStore};
 
 use super::hydrate;
@@ -60,7 +59,7 @@ impl HeldTasks {
 
     /// Returns whether the namespace is paused. A host below level 4 would never release a task.
     pub(crate) fn must_hold(&self, namespace: &Namespace) -> bool {
-        pause::is_paused(namespace, Timestamp::from_nanos(self.clock.now_nanos()))
+        replication_pause::is_paused(namespace, Timestamp::from_nanos(self.clock.now_nanos()))
             && self.clusters.format_level() >= FormatLevel::V4
             // A confirmation passes held tasks.
             && namespace.synchronous().is_none()

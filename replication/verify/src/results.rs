@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_runtime::terminal::counted;
-use namespaces::{ClusterInfo, Clusters, Namespace};
+use namespaces::{ClusterInfo, Clusters, Namespace, replication_pause};
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_messages::{
@@ -21,7 +21,6 @@ use proto_messages::{
 use proto_replication::meridian::replication::v1::{
     Verification, VerificationFinding, run_difference::Kind, verification::State,
 };
-use replication_peer::pause;
 use schema_store::{StoreError, queue::QueueStore};
 use tokio::time::Instant;
 
@@ -207,7 +206,7 @@ impl Results {
         let passes = self.record.passes.iter();
         let counts = passes.filter_map(|pass| pass.namespaces.get(namespace.id.as_str()));
         let recovery = self.own.recovery([namespace]).map(|r| r.description);
-        let blocker = recovery.or_else(|| pause::describe(namespace, now));
+        let blocker = recovery.or_else(|| replication_pause::describe(namespace, now));
         let is_blocked = blocker.is_some() || self.obstacle(stored).is_some();
         let is_recent = age.is_some_and(|age| age <= CURRENT_WITHIN) && stored.overdue_runs == 0;
         let is_rescanning = self.rescan().is_some();

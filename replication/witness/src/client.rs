@@ -16,7 +16,10 @@ use tonic::{
 };
 use tonic_prost::ProstCodec;
 
-use crate::wire::{self, AuthenticateRequest, AuthenticateResponse};
+use crate::{
+    error::WitnessError,
+    wire::{self, AuthenticateRequest, AuthenticateResponse},
+};
 
 static ADDRESS: Key<String> = Key::new(
     "system.witnessAddress",
@@ -75,8 +78,7 @@ impl Client {
         configured.unwrap_or_else(|| self.default_address.clone())
     }
 
-    /// A failed write may have taken effect.
-    pub async fn call<Q, A>(&self, path: &'static str, message: Q) -> Result<A, String>
+    pub async fn call<Q, A>(&self, path: &'static str, message: Q) -> Result<A, WitnessError>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
@@ -90,7 +92,7 @@ impl Client {
         path: &'static str,
         message: Q,
         if_refused: Option<A>,
-    ) -> Result<A, String>
+    ) -> Result<A, WitnessError>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
@@ -98,7 +100,7 @@ impl Client {
         let (address, failures) = (self.address(), self.failures.load(Ordering::Relaxed));
         let members = Vec::from_iter(address.split(',').map(str::trim).filter(|m| !m.is_empty()));
         let member = members.get(failures % members.len().max(1));
-        let member = *member.ok_or("no witness is configured; set system.witnessAddress")?;
+        let member = *member.ok_or(WitnessError::NotConfigured)?;
         let call = timeout(CALL_TIMEOUT, self.call_member(member, path, message));
         let cause = match call.await {
             Ok(Ok(response)) => return Ok(response),
@@ -118,7 +120,10 @@ impl Client {
             }
         };
         (self.failures).store(failures.wrapping_add(1), Ordering::Relaxed);
-        Err(format!("cannot use the witness at {member}: {cause}"))
+        Err(WitnessError::Unavailable {
+            member: member.to_owned(),
+            cause,
+        })
     }
 
     async fn call_member<Q, A>(&self, to: &str, path: &'static str, message: Q) -> Result<A, Status>

@@ -6,10 +6,12 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod client;
+mod error;
 mod server;
 mod wire;
 mod witness;
 
 pub use client::SETTINGS;
+pub use error::WitnessError;
 pub use server::routes;
 pub use witness::{Read, Snapshot, Witness};

@@ -12,6 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     client::{Client, KEY_PREFIX},
+    error::WitnessError,
     wire::{self, Put, RangeRequest, RangeResponse, StatusResponse, TxnRequest, TxnResponse},
 };
 
@@ -38,6 +39,17 @@ pub struct Read<T> {
     pub value: Option<T>,
     key: String,
     bytes: Option<Bytes>,
+}
+
+/// Why a register still says "in sync", or may.
+#[derive(Debug, thiserror::Error)]
+enum RevokeError {
+    #[error("the witness shows that the standby has taken over")]
+    TakenOver,
+    #[error("its register in the witness keeps changing")]
+    Conflict,
+    #[error(transparent)]
+    Witness(#[from] WitnessError),
 }
 
 impl Snapshot {
@@ -70,7 +82,7 @@ impl Witness {
     }
 
     /// Reads all registers and heartbeats.
-    pub async fn snapshot(&self) -> Result<Snapshot, String> {
+    pub async fn snapshot(&self) -> Result<Snapshot, WitnessError> {
         let range = self.range(|prefix| RangeRequest::prefix(prefix.as_bytes()));
         let mut snapshot = range.await?;
         // After the linearizable read, the member has every entry that was committed before it.
@@ -82,17 +94,24 @@ impl Witness {
     }
 
     /// Writes `value` if the key is still as it was read, and returns whether it was.
-    pub async fn replace<T: Serialize>(&self, read: &Read<T>, value: &T) -> Result<bool, String> {
+    pub async fn replace<T: Serialize>(
+        &self,
+        read: &Read<T>,
+        value: &T,
+    ) -> Result<bool, WitnessError> {
         let put = Put {
             key: read.key.clone(),
-            value: (serde_json::to_vec(value).map_err(|error| error.to_string())?).into(),
+            value: serde_json::to_vec(value)?.into(),
         };
         let request = TxnRequest::compare_and_set(read.bytes.clone(), put);
         let response: TxnResponse = self.0.call(wire::TXN, request).await?;
         Ok(response.succeeded)
     }
 
-    async fn range(&self, request: impl FnOnce(&str) -> RangeRequest) -> Result<Snapshot, String> {
+    async fn range(
+        &self,
+        request: impl FnOnce(&str) -> RangeRequest,
+    ) -> Result<Snapshot, WitnessError> {
         let prefix = match self.0.settings.get(&KEY_PREFIX).trim_end_matches('/') {
             "" => "meridian/".to_owned(),
             prefix => format!("{prefix}/"),
@@ -111,7 +130,7 @@ impl Witness {
         })
     }
 
-    async fn try_revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), String> {
+    async fn try_revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), RevokeError> {
         let id = before.id.as_str();
         let snapshot = self.range(|prefix| RangeRequest {
             key: register_key(prefix, id).into(),
@@ -120,10 +139,11 @@ impl Witness {
         let read = snapshot.await?.register(id);
         let wanted = (after.failover_version.get(), after.active_cluster.as_str());
         let revoked = Register::revoked(read.value.as_ref(), before.failover_version.get(), wanted);
-        let revoked = revoked.ok_or("the witness shows that the standby has taken over")?;
-        match self.replace(&read, &revoked).await? {
-            true => Ok(()),
-            false => Err("its register in the witness keeps changing".to_owned()),
+        let revoked = revoked.ok_or(RevokeError::TakenOver)?;
+        if self.replace(&read, &revoked).await? {
+            Ok(())
+        } else {
+            Err(RevokeError::Conflict)
         }
     }
 }
@@ -131,13 +151,16 @@ impl Witness {
 #[async_trait]
 impl Revoker for Witness {
     async fn revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), Refusal> {
-        let mut cause = String::new();
-        for _ in 0..REVOKE_ATTEMPTS {
+        let mut attempts = 0;
+        let cause = loop {
+            attempts += 1;
             match self.try_revoke(before, after).await {
                 Ok(()) => return Ok(()),
-                Err(error) => cause = error,
+                Err(RevokeError::Conflict | RevokeError::Witness(_))
+                    if attempts < REVOKE_ATTEMPTS => {}
+                Err(cause) => break cause,
             }
-        }
+        };
         Err(Refusal::Precondition(format!(
             "namespace {} has automatic failover, and {cause}. To act without the witness, make \
              sure that the other cluster is stopped, and run `meridian auto disable {} \

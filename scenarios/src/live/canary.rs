@@ -123,7 +123,10 @@ impl Canary {
     pub(super) async fn remove(&self) -> anyhow::Result<Option<String>> {
         let has_pause = |view: &DescribeNamespaceResponse| {
             let info = view.namespace_info.as_ref();
-            info.is_some_and(|info| info.data.contains_key(pause::KEY))
+            info.is_some_and(|info| {
+                info.data
+                    .contains_key(namespaces_keys::REPLICATION_PAUSE_KEY)
+            })
         };
         let views = self.views().await;
         let mut infos = views.iter().flatten().flat_map(|view| &view.namespace_info);

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use cluster_runtime::retry;
 use futures::future::join_all;
+use namespaces_keys::REPLICATION_PAUSE_KEY;
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo, workflowservice::v1::UpdateNamespaceRequest,
 };
@@ -13,9 +14,6 @@ use tonic::Status;
 
 use super::describe;
 use crate::workload::Side;
-
-/// Holds the time at which the pause ends.
-pub(crate) const KEY: &str = "meridian.replicationPausedUntil";
 
 const RETRY: retry::Policy = retry::Policy {
     attempts: Some(20),
@@ -35,7 +33,7 @@ async fn update(sides: &[Side], end: &str) -> Result<(), Status> {
     let views = join_all(sides.iter().map(|side| describe(&side.client))).await;
     let ends = views.iter().flatten().map(|view| {
         let data = &view.namespace_info.as_ref()?.data;
-        data.get(KEY).map(String::as_str)
+        data.get(REPLICATION_PAUSE_KEY).map(String::as_str)
     });
     let ends: Vec<_> = ends.collect();
     if !ends.is_empty() && ends.iter().all(|found| *found == Some(end)) {
@@ -46,7 +44,7 @@ async fn update(sides: &[Side], end: &str) -> Result<(), Status> {
         let request = UpdateNamespaceRequest {
             namespace: side.namespace(),
             update_info: Some(UpdateNamespaceInfo {
-                data: [(KEY.to_owned(), end.to_owned())].into(),
+                data: [(REPLICATION_PAUSE_KEY.to_owned(), end.to_owned())].into(),
                 ..Default::default()
             }),
             ..Default::default()

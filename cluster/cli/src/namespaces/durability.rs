@@ -4,13 +4,12 @@ use std::{collections::HashMap, time::Duration};
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
+use namespaces_keys::{DurabilityRequest, SyncPair, SyncPhase};
 use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceRequest;
 use tokio::time::{Instant, sleep};
 
 use crate::{connect::Server, inside::say_error, output};
 
-const DURABILITY_KEY: &str = "meridian.durability";
-const PHASE_KEY: &str = "meridian.syncPhase";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -42,22 +41,18 @@ pub struct DurabilityArgs {
 #[derive(Debug, Default)]
 pub(super) struct Described {
     /// `None` for an asynchronous namespace.
-    pub phase: Option<String>,
+    pub phase: Option<SyncPhase>,
     pub standby: Option<String>,
 }
 
 impl Described {
     pub(super) fn of(data: &HashMap<String, String>, active: &str) -> Self {
-        let pair = data
-            .get(DURABILITY_KEY)
-            .and_then(|v| v.strip_prefix("sync:")?.split_once(','));
+        let Some(pair) = SyncPair::read(data) else {
+            return Self::default();
+        };
         Self {
-            phase: pair.and(data.get(PHASE_KEY)).cloned(),
-            standby: match pair {
-                Some((one, other)) if one == active => Some(other.to_owned()),
-                Some((one, other)) if other == active => Some(one.to_owned()),
-                _ => None,
-            },
+            phase: SyncPhase::described(data),
+            standby: pair.peer_of(active).map(str::to_owned),
         }
     }
 }
@@ -65,14 +60,14 @@ impl Described {
 impl DurabilityArgs {
     /// Returns the data that requests this durability.
     pub(super) fn data(&self) -> anyhow::Result<HashMap<String, String>> {
-        let value = match (self.durability, &self.standby) {
+        let request = match (self.durability, &self.standby) {
             (None, _) => return Ok(HashMap::new()),
-            (Some(Durability::Async), None) => "async".to_owned(),
+            (Some(Durability::Async), None) => DurabilityRequest::Async,
             (Some(Durability::Async), Some(_)) => bail!("--standby needs --durability sync"),
-            (Some(Durability::Sync), None) => "sync".to_owned(),
-            (Some(Durability::Sync), Some(standby)) => format!("sync:{standby}"),
+            (Some(Durability::Sync), None) => DurabilityRequest::Sync,
+            (Some(Durability::Sync), Some(standby)) => DurabilityRequest::SyncWith(standby),
         };
-        Ok([(DURABILITY_KEY.to_owned(), value)].into())
+        Ok(request.to_data())
     }
 
     /// If `sync` was requested, prints progress until the guarantee holds.
@@ -84,7 +79,7 @@ impl DurabilityArgs {
         if self.durability != Some(Durability::Sync) {
             return Ok(());
         }
-        let (began, mut printed) = (Instant::now(), None::<(String, Instant)>);
+        let (began, mut printed) = (Instant::now(), None::<(SyncPhase, Instant)>);
         loop {
             let described = super::described(server, namespace).await?;
             let active = described
@@ -98,7 +93,7 @@ impl DurabilityArgs {
                      release before 0.5.0, or the namespace has just been changed again"
                 );
             };
-            if phase == "guaranteed" && standby_knows(server, namespace).await {
+            if phase == SyncPhase::Guaranteed && standby_knows(server, namespace).await {
                 return Ok(());
             }
             if self.wait <= began.elapsed() {
@@ -114,7 +109,8 @@ impl DurabilityArgs {
                 .is_none_or(|(last, at)| *last != phase || PROGRESS_INTERVAL <= at.elapsed())
             {
                 say_error(&[format!(
-                    "{phase}: waiting until {standby} has every acknowledged write"
+                    "{}: waiting until {standby} has every acknowledged write",
+                    phase.name()
                 )]);
                 printed = Some((phase, Instant::now()));
             }

@@ -4,13 +4,11 @@ use std::collections::HashMap;
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use namespaces_keys::ReconnectSetting;
 use proto_ids::FormatLevel;
 use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 
 use crate::connect::Server;
-
-const KEY: &str = "meridian.workerReconnectTimeout";
-const OFF: &str = "off";
 
 /// What happens to the activities of workers that are lost with their region.
 #[derive(Clone, Debug, Args)]
@@ -19,36 +17,36 @@ pub struct ReconnectTimeoutArgs {
     /// has not called the new active cluster within this time. Its retry policy then applies.
     /// From 1s to 1h, or `off`, which is the setting of a new namespace.
     #[arg(long, value_name = "DURATION", value_parser = parse)]
-    pub worker_reconnect_timeout: Option<String>,
+    pub worker_reconnect_timeout: Option<ReconnectSetting>,
 }
 
-/// Returns the value to store. The server checks its range.
-fn parse(text: &str) -> Result<String, String> {
-    if text == OFF {
-        return Ok(OFF.to_owned());
+/// The server checks the range.
+fn parse(text: &str) -> Result<ReconnectSetting, String> {
+    if text == "off" {
+        return Ok(ReconnectSetting::Off);
     }
     let duration = proto_ids::duration_argument(text).map_err(|error| error + ", or off")?;
-    Ok(format!("{}s", duration.as_secs_f64()))
+    Ok(ReconnectSetting::After(duration))
 }
 
 /// Returns the timeout that a namespace's data describes; `None` if it is off.
 pub(super) fn described(data: &HashMap<String, String>) -> Option<String> {
-    data.get(KEY).filter(|value| *value != OFF).cloned()
+    Some(ReconnectSetting::After(ReconnectSetting::timeout(data)?).to_string())
 }
 
 impl ReconnectTimeoutArgs {
     /// Returns the data that requests this timeout. Fails if the server would store and ignore it.
     pub(super) async fn data(&self, server: &Server) -> anyhow::Result<HashMap<String, String>> {
-        let Some(value) = &self.worker_reconnect_timeout else {
+        let Some(setting) = self.worker_reconnect_timeout else {
             return Ok(HashMap::new());
         };
-        if value != OFF {
+        if setting != ReconnectSetting::Off {
             ensure!(
                 is_supported(server).await?,
                 "--worker-reconnect-timeout needs Meridian 0.6.0 or later on every host of the cluster"
             );
         }
-        Ok([(KEY.to_owned(), value.clone())].into())
+        Ok(setting.to_data())
     }
 }
 

@@ -171,10 +171,10 @@ fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
     };
     let mut settings = format!("Failover version {}", namespace.failover_version);
     if let Some(phase) = &namespace.sync_phase {
-        settings += &format!("; synchronous, {phase}");
+        settings += &format!("; synchronous, {}", phase.name());
     }
-    if let Some(timeout) = &namespace.worker_reconnect_timeout {
-        settings += &format!("; worker reconnect timeout {timeout}");
+    if let Some(timeout) = namespace.worker_reconnect_timeout {
+        settings += &format!("; worker reconnect timeout {}s", timeout.as_secs_f64());
     }
     let verified = replica
         .verification

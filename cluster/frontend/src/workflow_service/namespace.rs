@@ -154,14 +154,14 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     let of = |key| i64::try_from(limits.get(key)).unwrap_or(i64::MAX);
     let mut info = namespace.info();
     // The stored phase may be from before a forced failover.
-    info.data.remove(SYNC_PHASE_KEY);
-    let phase = namespace
-        .synchronous()
-        .map(|sync| match namespace.is_partial() {
-            true => sync.phase.min(SyncPhase::Enforced).name(),
-            false => sync.phase.name(),
-        });
-    (info.data).extend(phase.map(|phase| (SYNC_PHASE_KEY.to_owned(), phase.to_owned())));
+    let phase = namespace.synchronous().map(|sync| {
+        if namespace.is_partial() {
+            sync.phase.min(SyncPhase::Enforced)
+        } else {
+            sync.phase
+        }
+    });
+    SyncPhase::describe(phase, &mut info.data);
     info.supports_schedules = limits.is_on(&limits::SCHEDULES);
     let has_standalone =
         const { capability("standalone_activities") } && limits.is_on(&limits::STANDALONE);

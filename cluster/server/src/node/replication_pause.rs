@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use cluster_runtime::{TaskKind, Tasks};
+use namespaces::replication_pause;
 use proto_failover::meridian::failover::v1::Severity;
 use proto_ids::Timestamp;
 use replication_failover::{Finding, TargetCheck};
-use replication_peer::pause;
 
 use super::context::NodeContext;
 
@@ -22,7 +22,8 @@ impl NodeContext {
     pub(super) fn pause_check(&self) -> TargetCheck {
         let clock = self.env.clock.clone();
         Box::new(move |namespace, _| {
-            let paused = pause::describe(&namespace, Timestamp::from_nanos(clock.now_nanos()));
+            let paused =
+                replication_pause::describe(&namespace, Timestamp::from_nanos(clock.now_nanos()));
             let finding = paused.map(|text| Finding::fail(text, REMEDY));
             let result = finding.map(|f| f.into_result("replication-pause", Severity::Warning));
             Box::pin(std::future::ready(result))
@@ -38,7 +39,9 @@ impl NodeContext {
                 let now = Timestamp::from_nanos(clock.now_nanos());
                 let all = registry.all().into_iter();
                 let paused: BTreeMap<_, _> = all
-                    .filter_map(|n| pause::describe(&n, now).map(|text| (n.name.clone(), text)))
+                    .filter_map(|n| {
+                        replication_pause::describe(&n, now).map(|text| (n.name.clone(), text))
+                    })
                     .collect();
                 for (namespace, detail) in &paused {
                     if logged.remove(namespace).as_ref() != Some(detail) {
@@ -59,7 +62,10 @@ impl NodeContext {
         let (registry, clock) = (self.registry.clone(), self.env.clock.clone());
         move || {
             let (all, now) = (registry.all(), Timestamp::from_nanos(clock.now_nanos()));
-            let mut lines: Vec<_> = all.iter().filter_map(|n| pause::describe(n, now)).collect();
+            let mut lines: Vec<_> = all
+                .iter()
+                .filter_map(|n| replication_pause::describe(n, now))
+                .collect();
             if WARNINGS_MAX < lines.len() {
                 let more = lines.drain(WARNINGS_MAX..).len();
                 lines.push(format!("replication is paused in {more} more namespaces"));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use namespaces::{DURABILITY_KEY, SYNC_PHASE_KEY, SyncPhase};
+use namespaces::{DurabilityRequest, SyncPair, SyncPhase};
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo,
     workflowservice::v1::{DescribeNamespaceRequest, UpdateNamespaceRequest},
@@ -25,8 +25,11 @@ pub(super) async fn set(
 ) -> anyhow::Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     let standby = standby.filter(|_| wanted == "sync");
-    let value = standby.map_or(wanted.to_owned(), |standby| format!("sync:{standby}"));
-    let guaranteed = standby.map(|_| SyncPhase::Guaranteed.name());
+    let request = match standby {
+        Some(standby) => DurabilityRequest::SyncWith(standby),
+        None => DurabilityRequest::parse(wanted).context("the durability must be async or sync")?,
+    };
+    let guaranteed = standby.map(|_| SyncPhase::Guaranteed);
     loop {
         let describe = DescribeNamespaceRequest {
             namespace: DEFAULT_NAMESPACE.into(),
@@ -34,14 +37,12 @@ pub(super) async fn set(
         };
         let described = client.describe_namespace(describe).await?.into_inner();
         let data = described.namespace_info.unwrap_or_default().data;
-        let phase = data.get(SYNC_PHASE_KEY).map(String::as_str);
+        let phase = SyncPhase::described(&data);
         if phase == guaranteed {
-            if let Some(clusters) = data
-                .get(DURABILITY_KEY)
-                .and_then(|v| v.strip_prefix("sync:"))
-            {
-                let clusters = clusters.replace(',', " and ");
-                eprintln!("note: namespace {DEFAULT_NAMESPACE} is synchronous between {clusters}");
+            if let Some([one, other]) = SyncPair::read(&data).map(SyncPair::clusters) {
+                eprintln!(
+                    "note: namespace {DEFAULT_NAMESPACE} is synchronous between {one} and {other}"
+                );
             }
             return Ok(());
         }
@@ -51,7 +52,7 @@ pub(super) async fn set(
             let update = UpdateNamespaceRequest {
                 namespace: DEFAULT_NAMESPACE.into(),
                 update_info: Some(UpdateNamespaceInfo {
-                    data: [(DURABILITY_KEY.to_owned(), value.clone())].into(),
+                    data: request.to_data(),
                     ..Default::default()
                 }),
                 ..Default::default()

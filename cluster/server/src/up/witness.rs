@@ -8,13 +8,13 @@ use std::{
 
 use anyhow::{Context, ensure};
 use cluster_runtime::{Env, Tasks};
+use namespaces::{Policy, Setting};
 use proto_failover::meridian::failover::v1::{AutomaticState, GetAutomaticFailoverRequest};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo, workflowservice::v1::UpdateNamespaceRequest,
 };
 use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
-use replication_witness_rules::POLICY_KEY;
 use schema_sql::Options;
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
@@ -23,8 +23,6 @@ use super::{DEFAULT_NAMESPACE, UpArgs, world};
 
 /// From the first cluster's frontend port.
 const PORT_OFFSET: u16 = 5;
-/// No minimum interval, so that a reader can try one failover after another.
-const POLICY: &str = "on,interval=0";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -48,10 +46,15 @@ pub(super) async fn start(args: &UpArgs, env: &Env) -> anyhow::Result<Tasks> {
 
 /// Returns when automatic failover is armed. `channel` leads to the active cluster.
 pub(super) async fn enable(channel: Channel) -> anyhow::Result<()> {
+    let policy = Policy {
+        // A reader can then try one failover after another.
+        interval: Duration::ZERO,
+        ..Policy::default()
+    };
     let update = UpdateNamespaceRequest {
         namespace: DEFAULT_NAMESPACE.into(),
         update_info: Some(UpdateNamespaceInfo {
-            data: [(POLICY_KEY.to_owned(), POLICY.to_owned())].into(),
+            data: Setting::On(policy).to_data(),
             ..Default::default()
         }),
         ..Default::default()

@@ -15,15 +15,21 @@ use futures::{
     stream,
 };
 use parking_lot::Mutex;
+use proto_failover::meridian::failover::v1::ServingReport;
 use proto_ids::{ClusterName, NamespaceId};
 use replication_witness::Read;
-use replication_witness_rules::{Evidence, Register, State, Step, decide, is_armed};
+use replication_witness_rules::{Evidence, Health, Register, State, Step, decide, is_armed};
 use tokio::{
     sync::Semaphore,
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{detector::Detector, heartbeat::Reading, member::Member, steps};
+use super::{
+    detector::Detector,
+    heartbeat::{Reading, ReadingError},
+    member::Member,
+    steps,
+};
 use crate::{
     context::FailoverDeps,
     peer_serving::{self, Work},
@@ -148,14 +154,14 @@ impl Controller {
         self.detectors.retain(|name, _| peers.contains_key(name));
         let called = peers.values().filter(|_| !follows_write);
         let calls = join_all(Vec::from_iter(called.map(|m| call_peer(&deps, m))));
-        let (outages, reading) = tokio::join!(calls, read_and_beat(&deps));
+        let (responses, reading) = tokio::join!(calls, read_and_beat(&deps));
         let now = Instant::now();
-        let mut outages = outages.into_iter();
+        let mut responses = responses.into_iter();
         for peer in peers.into_keys() {
             let detector = self.detectors.entry(peer.clone());
             let detector = detector.or_insert_with(|| Detector::new(now));
-            if let Some(outage) = outages.next() {
-                detector.observe_call(outage, now);
+            if let Some(response) = responses.next() {
+                detector.observe_call(response, now);
             }
             if let Ok(reading) = &reading {
                 detector.observe_heartbeat(reading.snapshot.heartbeat(peer.as_str()).value, now);
@@ -165,7 +171,7 @@ impl Controller {
             &reading,
             std::mem::replace(&mut self.has_failed, reading.is_err()),
         ) {
-            (Err(cause), false) => tracing::warn!(cause, "automatic failover is unavailable"),
+            (Err(cause), false) => tracing::warn!(%cause, "automatic failover is unavailable"),
             (Ok(_), true) => tracing::info!("automatic failover is available again"),
             _ => {}
         }
@@ -176,7 +182,7 @@ impl Controller {
         let writes = stream::iter(self.take_steps(members, &reading))
             .map(|(read, register)| {
                 let witness = deps.witness.clone();
-                async move { witness.replace(&read, &register).await == Ok(true) }
+                async move { matches!(witness.replace(&read, &register).await, Ok(true)) }
             })
             .buffer_unordered(CONCURRENT_WRITES)
             .take_until(sleep(PART_TIMEOUT));
@@ -272,25 +278,29 @@ impl Controller {
 }
 
 /// A reading counts only with its heartbeat, which proves that the database has not changed since.
-async fn read_and_beat(deps: &FailoverDeps) -> Result<Reading, String> {
+async fn read_and_beat(deps: &FailoverDeps) -> Result<Reading, ReadingError> {
     let both = timeout(2 * PART_TIMEOUT, async {
         let reading = Reading::take(deps).await?;
         reading
-            .write_heartbeat(deps, outage(&deps.probe.report()))
+            .write_heartbeat(deps, health(&deps.probe.report()))
             .await?;
         Ok(reading)
     });
-    (both.await).unwrap_or_else(|_| Err("the heartbeat timed out".to_owned()))
+    both.await.unwrap_or(Err(ReadingError::TimedOut))
 }
 
-/// Returns the peer's outage, which is empty if it works, or `None` if the call fails.
-pub(super) async fn call_peer(deps: &FailoverDeps, member: &Member) -> Option<String> {
+/// Returns `None` if the call fails.
+pub(super) async fn call_peer(deps: &FailoverDeps, member: &Member) -> Option<Health> {
     let remotes = &deps.cluster().remotes;
     let call = peer_serving::report(remotes, &member.peer, &member.namespace, Work::Recent);
     let report = timeout(PEER_TIMEOUT, call).await.ok()?.ok()?;
-    Some(report.as_ref().map(outage).unwrap_or_default())
+    // An older peer has no report, so its response is all the evidence there is.
+    Some(report.as_ref().map_or(Health::Serving, health))
 }
 
-fn outage(report: &proto_failover::meridian::failover::v1::ServingReport) -> String {
-    cluster_probe::outage(report).map_or_else(String::new, |service| service.cause.clone())
+fn health(report: &ServingReport) -> Health {
+    match cluster_probe::outage(report) {
+        Some(service) => Health::Outage(service.cause.clone()),
+        None => Health::Serving,
+    }
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use replication_witness_rules::Heartbeat;
+use replication_witness_rules::{Health, Heartbeat};
 use tokio::time::Instant;
 
 /// A frontend that was itself frozen, or cut off from the witness, has seen no misses.
@@ -20,14 +20,18 @@ pub(super) struct Detector {
 struct Source {
     heard_at: Instant,
     misses: u32,
-    /// From the last message. Empty if the cluster worked.
-    outage: String,
+    /// From the last message.
+    health: Health,
 }
 
 impl Source {
-    fn observe(&mut self, outage: Option<String>, now: Instant) {
-        match outage {
-            Some(outage) => (self.heard_at, self.misses, self.outage) = (now, 0, outage),
+    fn observe(&mut self, health: Option<Health>, now: Instant) {
+        match health {
+            Some(health) => {
+                self.heard_at = now;
+                self.misses = 0;
+                self.health = health;
+            }
             None => self.misses = self.misses.saturating_add(1),
         }
     }
@@ -37,7 +41,10 @@ impl Source {
         if MISSES_MIN <= self.misses && limit <= silence {
             return Some(format!("no {name} for {:.1} s", silence.as_secs_f64()));
         }
-        (!self.outage.is_empty()).then(|| format!("its {name} reports that {}", self.outage))
+        match &self.health {
+            Health::Serving => None,
+            Health::Outage(cause) => Some(format!("its {name} reports that {cause}")),
+        }
     }
 }
 
@@ -46,7 +53,7 @@ impl Detector {
         let source = || Source {
             heard_at: now,
             misses: 0,
-            outage: String::new(),
+            health: Health::Serving,
         };
         Self {
             heartbeats: source(),
@@ -58,13 +65,13 @@ impl Detector {
     /// Takes the cluster's heartbeat from a successful read of the witness.
     pub fn observe_heartbeat(&mut self, heartbeat: Option<Heartbeat>, now: Instant) {
         let new = heartbeat.as_ref().filter(|_| heartbeat != self.last);
-        self.heartbeats.observe(new.map(|h| h.outage.clone()), now);
+        self.heartbeats.observe(new.map(|h| h.health.clone()), now);
         self.last = heartbeat;
     }
 
-    /// Takes the outage in a response, or `None` for a call that failed.
-    pub fn observe_call(&mut self, outage: Option<String>, now: Instant) {
-        self.calls.observe(outage, now);
+    /// Takes the health in a response, or `None` for a call that failed.
+    pub fn observe_call(&mut self, health: Option<Health>, now: Instant) {
+        self.calls.observe(health, now);
     }
 
     /// Returns the evidence that the cluster is down.
@@ -80,18 +87,18 @@ mod tests {
     use super::*;
 
     /// Observes one round a second, and returns whether the cluster is then down.
-    fn is_down(rounds: &[u64], beats: bool, response: Option<&str>) -> bool {
+    fn is_down(rounds: &[u64], beats: bool, response: Option<Health>) -> bool {
         let start = Instant::now();
         let (mut detector, mut now) = (Detector::new(start), start);
         for &second in rounds {
             now = start + Duration::from_secs(second);
             let heartbeat = beats.then(|| Heartbeat {
                 count: second,
-                outage: response.unwrap_or_default().to_owned(),
+                health: response.clone().unwrap_or_default(),
                 ..Default::default()
             });
             detector.observe_heartbeat(heartbeat, now);
-            detector.observe_call(response.map(str::to_owned), now);
+            detector.observe_call(response.clone(), now);
         }
         detector.failure(Duration::from_secs(4), now).is_some()
     }
@@ -100,13 +107,17 @@ mod tests {
     fn one_working_source_is_enough() {
         assert!(is_down(&[1, 2, 3, 4], false, None));
         assert!(!is_down(&[1, 2, 3, 4], true, None));
-        assert!(!is_down(&[1, 2, 3, 4], false, Some("")));
+        assert!(!is_down(&[1, 2, 3, 4], false, Some(Health::Serving)));
     }
 
     #[test]
     fn silence_needs_both_time_and_attempts_but_an_outage_needs_neither() {
         assert!(!is_down(&[1, 2, 3], false, None));
         assert!(!is_down(&[60], false, None));
-        assert!(is_down(&[1], true, Some("no matching host is running")));
+        assert!(is_down(
+            &[1],
+            true,
+            Some(Health::Outage("no matching host is running".into()))
+        ));
     }
 }

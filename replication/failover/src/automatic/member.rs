@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use namespaces::{Clusters, Namespace, SyncPhase};
+use namespaces::{Clusters, Namespace, Policy, SyncPhase};
 use proto_ids::{ClusterName, Timestamp};
-use replication_witness_rules::{Phase, Policy, Row};
+use replication_witness_rules::Row;
 
 /// A namespace whose synchronous pair includes this cluster.
 #[derive(Clone)]
@@ -14,7 +14,7 @@ pub(super) struct Member {
     pub here: ClusterName,
     pub peer: ClusterName,
     next_version: i64,
-    phase: Phase,
+    phase: SyncPhase,
 }
 
 impl Member {
@@ -33,9 +33,8 @@ impl Member {
             here,
             next_version: next.ok()?.get(),
             phase: match namespace.synchronous()?.phase {
-                SyncPhase::CatchingUp => Phase::CatchingUp,
-                SyncPhase::Guaranteed if is_intact => Phase::Guaranteed,
-                SyncPhase::Guaranteed | SyncPhase::Enforced => Phase::Enforced,
+                SyncPhase::Guaranteed if !is_intact => SyncPhase::Enforced,
+                phase => phase,
             },
         })
     }
@@ -60,7 +59,7 @@ impl Member {
             version: self.namespace.failover_version.get(),
             next_version: self.next_version,
             phase: self.phase,
-            epoch: self.namespace.sync_epoch().unwrap_or_default(),
+            epoch: self.namespace.sync_epoch(),
             policy: self.namespace.stored_policy().unwrap_or_default(),
             may_continue_alone: !self.policy.waits,
         }

@@ -3,16 +3,20 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use namespaces::Namespace;
+use namespaces::{Namespace, Setting, SyncPhase};
 use proto_failover::meridian::failover::v1::{
     AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse,
 };
 use proto_ids::ClusterName;
 use proto_messages::time;
-use replication_witness_rules::{Evidence, Phase, Setting, is_armed};
+use replication_witness_rules::{Evidence, Health, is_armed};
 use tokio::time::timeout;
 
-use super::{controller::call_peer, heartbeat::Reading, member::Member};
+use super::{
+    controller::call_peer,
+    heartbeat::{Reading, ReadingError},
+    member::Member,
+};
 use crate::context::FailoverDeps;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,42 +58,44 @@ pub(crate) async fn report(
         cluster: deps.cluster().clusters.current_name().to_string(),
         witness_address: deps.witness.address(),
         namespaces: namespaces.iter().map(describe).collect(),
-        witness_error: reading.err().unwrap_or_default(),
+        witness_error: reading
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default(),
     }
 }
 
 /// Returns why the standby could not take over now.
 async fn standby_failure(deps: &FailoverDeps, member: &Member) -> Option<String> {
-    let outage = match member.is_active() {
-        true => call_peer(deps, member).await,
-        false => Some(
-            cluster_probe::failure(&deps.probe.report())
-                .map_or_else(String::new, |s| s.cause.clone()),
-        ),
+    let standby = member.standby();
+    let cause = if member.is_active() {
+        match call_peer(deps, member).await {
+            None => return Some(format!("{standby} does not respond")),
+            Some(Health::Serving) => return None,
+            Some(Health::Outage(cause)) => cause,
+        }
+    } else {
+        cluster_probe::failure(&deps.probe.report())?.cause.clone()
     };
-    match outage {
-        None => Some(format!("{} does not respond", member.standby())),
-        Some(outage) if outage.is_empty() => None,
-        Some(outage) => Some(format!("in {}, {outage}", member.standby())),
-    }
+    Some(format!("in {standby}, {cause}"))
 }
 
-async fn read(deps: &FailoverDeps) -> Result<Reading, String> {
-    let mut reading = Err(String::new());
-    for _ in 0..ATTEMPTS {
+async fn read(deps: &FailoverDeps) -> Result<Reading, ReadingError> {
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
         let attempt = timeout(READ_TIMEOUT, Reading::take(deps)).await;
-        reading = attempt.unwrap_or_else(|_| Err("the database did not respond".to_owned()));
-        if reading.as_ref().is_ok_and(|read| read.session().is_some()) {
-            break;
+        let reading = attempt.unwrap_or(Err(ReadingError::TimedOut));
+        if attempts == ATTEMPTS || reading.as_ref().is_ok_and(|read| read.session().is_some()) {
+            return reading;
         }
     }
-    reading
 }
 
 fn state(
     deps: &FailoverDeps,
     namespace: &Arc<Namespace>,
-    reading: Result<&Reading, &String>,
+    reading: Result<&Reading, &ReadingError>,
     failures: &BTreeMap<ClusterName, String>,
 ) -> (AutomaticState, String) {
     use AutomaticState::*;
@@ -110,13 +116,13 @@ fn state(
     if let Some(until) = member.suspended_until(now) {
         return (Suspended, format!("until {}", time::to_proto(until)));
     }
-    if row.phase == Phase::CatchingUp {
+    if row.phase == SyncPhase::CatchingUp {
         let detail = format!("writes do not wait for {standby} until it has caught up");
         return (Alone, detail);
     }
     let reading = match reading {
         Ok(reading) => reading,
-        Err(cause) => return (NotArmed, cause.clone()),
+        Err(cause) => return (NotArmed, cause.to_string()),
     };
     if let Some(failure) = failures.get(standby) {
         return (NotArmed, failure.clone());

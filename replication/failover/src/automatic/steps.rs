@@ -60,7 +60,8 @@ pub(super) async fn arm(
     };
     let merged = timeout(MERGE_TIMEOUT, merged).await;
     merged.map_err(|_| format!("{} has not stored the new epoch", member.peer))?;
-    if !deps.witness.replace(read, &register).await? {
+    let written = deps.witness.replace(read, &register).await;
+    if !written.map_err(|error| error.to_string())? {
         return Err("the register has changed".to_owned());
     }
     tracing::info!(namespace = %stored.name, standby = %member.peer, "automatic failover is armed");

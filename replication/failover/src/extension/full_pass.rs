@@ -7,12 +7,12 @@ use std::{sync::Arc, time::Duration};
 use cluster_rpc::{deadline, status};
 use cluster_runtime::task::TaskKind;
 use futures::future::join_all;
-use namespaces::Namespace;
+use namespaces::{Namespace, replication_pause};
 use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::{
     Verification, VerifyProgress, VerifyRequest, verification::State,
 };
-use replication_peer::{dlq::unavailable, pause};
+use replication_peer::dlq::unavailable;
 use replication_verify::results::RequestState;
 use tokio::{sync::mpsc, time::Instant};
 use tonic::{Request, Status, metadata::MetadataMap};
@@ -135,7 +135,9 @@ impl Extension {
                 }
                 RequestState::Queued => QUEUED_MAX,
                 RequestState::Blocked => BLOCKED_MAX,
-                RequestState::Confirming if pause::is_paused(namespace, self.wall_time()) => {
+                RequestState::Confirming
+                    if replication_pause::is_paused(namespace, self.wall_time()) =>
+                {
                     BLOCKED_MAX
                 }
                 RequestState::Confirming | RequestState::Running { .. } => STALLED_MAX,

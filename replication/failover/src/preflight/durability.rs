@@ -1,9 +1,8 @@
 //! What a cluster may claim as the standby of a synchronous namespace. Pure.
 
 use cluster_runtime::terminal::shell_option;
-use namespaces::{Clusters, Namespace, SyncPhase};
+use namespaces::{Clusters, Namespace, Setting, SyncPhase};
 use proto_failover::meridian::failover::v1::{CheckResult, CheckStatus, Severity};
-use replication_witness_rules::Setting;
 
 use super::{evidence::Evidence, finding::Finding, names::DURABILITY};
 use crate::durability::is_intact;

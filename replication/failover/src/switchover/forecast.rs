@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use cluster_runtime::terminal::{counted, shell_option};
+use namespaces::replication_pause;
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
     GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult, run_difference::Kind,
     switchover_progress::Step,
 };
-use replication_peer::{pause, remotes, tally};
+use replication_peer::{remotes, tally};
 use replication_verify::completeness::{self, Check, ComparisonError, Purpose};
 use tokio::time::Instant;
 
@@ -189,7 +190,7 @@ impl Run {
         if completeness::is_complete(&found) {
             return Ok(Some(found));
         }
-        let reason = match pause::describe(&self.namespace, self.now()) {
+        let reason = match replication_pause::describe(&self.namespace, self.now()) {
             Some(pause) => {
                 let names = completeness::names(&found);
                 format!(

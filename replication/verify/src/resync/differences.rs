@@ -185,7 +185,7 @@ impl Verifier {
         let namespace = &state.namespace;
         let is_stable = state.is_available
             && !namespace.pause.is_on()
-            && !replication_peer::pause::explains_lag(namespace, self.round_time)
+            && !namespaces::replication_pause::explains_lag(namespace, self.round_time)
             && namespace.failover_version == sighting.failover_version;
         let waited = sighting.at.elapsed();
         let written = sighting.at + WRITE_DELAY;

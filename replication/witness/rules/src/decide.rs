@@ -1,19 +1,9 @@
 //! The next step of one cluster for one namespace.
 
+use namespaces_keys::SyncPhase;
 use proto_ids::mutant::{self, Mutant};
 
 use crate::register::{Register, State};
-
-/// Whether responses wait for the standby.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Phase {
-    /// They do not.
-    CatchingUp,
-    /// They do, but the standby may be missing earlier writes.
-    Enforced,
-    /// They do, and the runs have been compared.
-    Guaranteed,
-}
 
 /// A cluster's own copy of the namespace.
 #[derive(Clone, Copy, Debug)]
@@ -29,9 +19,9 @@ pub struct Row<'a> {
     /// The version that a takeover by this cluster gets.
     pub next_version: i64,
     /// The phase of synchronous replication.
-    pub phase: Phase,
+    pub phase: SyncPhase,
     /// Stored anew for each attempt to arm the register, and dropped when the phase changes.
-    pub epoch: &'a str,
+    pub epoch: Option<&'a str>,
     /// The stored policy.
     pub policy: &'a str,
     /// Whether that policy lets the active cluster continue alone.
@@ -65,7 +55,7 @@ pub enum Step {
     Arm(Register),
     /// Write this register in place of the one that was read, and decide again.
     Write(Register),
-    /// Store [`Phase::CatchingUp`].
+    /// Store [`SyncPhase::CatchingUp`].
     StoreAlone,
     /// Store this cluster as active.
     StoreTakeover,
@@ -120,10 +110,10 @@ fn of_active(row: &Row<'_>, evidence: &Evidence<'_>) -> Result<Step, Obstacle> {
     if is_deposed {
         return Err(Obstacle::Deposed);
     }
-    if evidence.has_peer_failed && row.phase != Phase::CatchingUp {
+    if evidence.has_peer_failed && row.phase != SyncPhase::CatchingUp {
         return continue_alone(row, evidence);
     }
-    if row.phase != Phase::Guaranteed {
+    if row.phase != SyncPhase::Guaranteed {
         return Err(Obstacle::NotInSync);
     }
     let in_sync = successor(row, evidence.register, State::InSync);
@@ -157,7 +147,7 @@ fn continue_alone(row: &Row<'_>, evidence: &Evidence<'_>) -> Result<Step, Obstac
     // Under a new epoch the write is repeated, because that defeats a delayed attempt to arm.
     let is_granted = register.state == State::Alone
         && register.version == row.version
-        && register.epoch == row.epoch;
+        && register.epoch() == row.epoch;
     Ok(match is_granted {
         true => Step::StoreAlone,
         false => Step::Write(successor(row, Some(register), State::Alone)),
@@ -165,7 +155,7 @@ fn continue_alone(row: &Row<'_>, evidence: &Evidence<'_>) -> Result<Step, Obstac
 }
 
 fn of_standby(row: &Row<'_>, evidence: &Evidence<'_>) -> Result<Step, Obstacle> {
-    if row.phase != Phase::Guaranteed {
+    if row.phase != SyncPhase::Guaranteed {
         return Err(Obstacle::NotInSync);
     }
     let register = current(row, evidence).ok_or(Obstacle::NotArmed)?;
@@ -192,7 +182,7 @@ fn own<'a>(row: &Row<'_>, evidence: &Evidence<'a>) -> Option<&'a Register> {
 
 /// Returns the register if it also has the row's epoch.
 fn current<'a>(row: &Row<'_>, evidence: &Evidence<'a>) -> Option<&'a Register> {
-    own(row, evidence).filter(|register| !row.epoch.is_empty() && register.epoch == row.epoch)
+    own(row, evidence).filter(|register| row.epoch.is_some() && register.epoch() == row.epoch)
 }
 
 fn has_session(register: &Register, cluster: &str, session: Option<&str>) -> bool {
@@ -204,7 +194,7 @@ fn successor(row: &Row<'_>, register: Option<&Register>, state: State) -> Regist
         version: row.version,
         active: row.here.to_owned(),
         state,
-        epoch: row.epoch.to_owned(),
+        epoch: row.epoch.unwrap_or_default().to_owned(),
         ..Register::following(register)
     }
 }

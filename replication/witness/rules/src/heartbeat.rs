@@ -20,8 +20,42 @@ pub struct Heartbeat {
     pub time: i64,
     /// The witness, as it was read before this heartbeat.
     pub lineage: Lineage,
-    /// Why the cluster cannot run workflows. Empty if it can.
-    pub outage: String,
+    /// Whether the cluster can run workflows.
+    #[serde(rename = "outage")]
+    pub health: Health,
+}
+
+/// Whether a cluster can run workflows, by its own report.
+///
+/// In the witness it is a string, which is empty for [`Self::Serving`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum Health {
+    /// It can.
+    #[default]
+    Serving,
+    /// It cannot, for this cause.
+    Outage(String),
+}
+
+impl From<String> for Health {
+    fn from(outage: String) -> Self {
+        if outage.is_empty() {
+            Self::Serving
+        } else {
+            Self::Outage(outage)
+        }
+    }
+}
+
+impl From<Health> for String {
+    fn from(health: Health) -> Self {
+        match health {
+            Health::Serving => Self::new(),
+            Health::Outage(cause) if cause.is_empty() => "a service is down".to_owned(),
+            Health::Outage(cause) => cause,
+        }
+    }
 }
 
 /// Identifies a witness and the age of its log. Restoring a snapshot of etcd starts a new Raft log,
@@ -83,6 +117,27 @@ mod tests {
             count,
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn health_keeps_the_stored_form_of_earlier_releases() {
+        let stored = |health: &Health| {
+            let heartbeat = Heartbeat {
+                health: health.clone(),
+                ..Default::default()
+            };
+            serde_json::to_value(heartbeat).unwrap()
+        };
+        let outage = Health::Outage("no history host is running".into());
+        for (health, text) in [
+            (Health::Serving, ""),
+            (outage, "no history host is running"),
+        ] {
+            assert_eq!(stored(&health)["outage"], text);
+            let read: Heartbeat = serde_json::from_value(stored(&health)).unwrap();
+            assert_eq!(read.health, health);
+        }
+        assert_ne!(stored(&Health::Outage(String::new()))["outage"], "");
     }
 
     #[test]

@@ -8,10 +8,8 @@
 
 mod decide;
 mod heartbeat;
-mod policy;
 mod register;
 
-pub use decide::{Evidence, Obstacle, Phase, Row, Step, decide, is_armed};
-pub use heartbeat::{Beat, Heartbeat, Lineage, beat};
-pub use policy::{POLICY_KEY, Policy, Setting};
+pub use decide::{Evidence, Obstacle, Row, Step, decide, is_armed};
+pub use heartbeat::{Beat, Health, Heartbeat, Lineage, beat};
 pub use register::{Register, State};

@@ -30,7 +30,7 @@ pub struct Register {
     pub active: String,
     /// What it authorises.
     pub state: State,
-    /// The [`crate::Row::epoch`] for which the state was written.
+    /// The [`crate::Row::epoch`] for which the state was written. Empty if the row had none.
     pub epoch: String,
     /// The policy that both clusters had when it was armed.
     pub policy: String,
@@ -39,6 +39,11 @@ pub struct Register {
 }
 
 impl Register {
+    /// Decodes [`Self::epoch`].
+    pub(crate) fn epoch(&self) -> Option<&str> {
+        (!self.epoch.is_empty()).then_some(&self.epoch)
+    }
+
     /// Returns a copy with the next serial.
     pub fn following(previous: Option<&Self>) -> Self {
         let mut next = previous.cloned().unwrap_or_default();

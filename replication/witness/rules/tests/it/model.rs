@@ -4,8 +4,9 @@
 //! decided on one read of the witness, and takes effect at any later time, or never. Each cluster
 //! can have two steps in flight, as when a frozen frontend has been replaced.
 
+use namespaces_keys::SyncPhase;
 use proto_ids::mutant::Mutant;
-use replication_witness_rules::{Evidence, Phase, Register, Row, State, Step, decide};
+use replication_witness_rules::{Evidence, Register, Row, State, Step, decide};
 use stateright::{Checker, Model, Property};
 
 const NAMES: [&str; 2] = ["west", "east"];
@@ -16,7 +17,7 @@ const SAFE: &str = "no acknowledged write is lost";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Stored {
     version: i64,
-    phase: Phase,
+    phase: SyncPhase,
     epoch: usize,
 }
 
@@ -102,7 +103,7 @@ impl World {
             version: own.row.version,
             next_version: own.row.version + 1,
             phase: own.row.phase,
-            epoch: IDS[own.row.epoch],
+            epoch: (own.row.epoch != 0).then_some(IDS[own.row.epoch]),
             policy: "on",
             may_continue_alone: true,
         };
@@ -143,11 +144,11 @@ impl World {
                 self.clusters[me].row = pending.row;
                 self.clusters[me].pending.push(pending);
             }
-            Step::StoreAlone if is_row_unchanged => self.set_phase(me, Phase::CatchingUp),
+            Step::StoreAlone if is_row_unchanged => self.set_phase(me, SyncPhase::CatchingUp),
             Step::StoreTakeover if is_row_unchanged => {
                 self.has_lost_a_write |= self.clusters[me].is_missing_a_write;
                 self.clusters[me].row.version += 1;
-                self.set_phase(me, Phase::CatchingUp);
+                self.set_phase(me, SyncPhase::CatchingUp);
             }
             _ => {}
         }
@@ -159,7 +160,7 @@ impl World {
         self.cost += 1;
     }
 
-    fn set_phase(&mut self, me: usize, phase: Phase) {
+    fn set_phase(&mut self, me: usize, phase: SyncPhase) {
         let row = &mut self.clusters[me].row;
         (row.phase, row.epoch) = (phase, 0);
     }
@@ -169,16 +170,18 @@ impl World {
         match action {
             Action::Decide { has_peer_failed } => self.decide(me, has_peer_failed)?,
             Action::Execute(index) => self.execute(me, index)?,
-            Action::AcknowledgeAlone if self.is_active(me) && row.phase == Phase::CatchingUp => {
+            Action::AcknowledgeAlone
+                if self.is_active(me) && row.phase == SyncPhase::CatchingUp =>
+            {
                 self.has_lost_a_write |= row.version < theirs.version;
                 self.clusters[1 - me].is_missing_a_write = true;
             }
-            Action::Advance if self.is_confirmed(me) && row.phase == Phase::CatchingUp => {
-                self.set_phase(me, Phase::Enforced);
+            Action::Advance if self.is_confirmed(me) && row.phase == SyncPhase::CatchingUp => {
+                self.set_phase(me, SyncPhase::Enforced);
             }
-            Action::Advance if self.is_confirmed(me) && row.phase == Phase::Enforced => {
+            Action::Advance if self.is_confirmed(me) && row.phase == SyncPhase::Enforced => {
                 self.clusters[1 - me].is_missing_a_write = false;
-                self.set_phase(me, Phase::Guaranteed);
+                self.set_phase(me, SyncPhase::Guaranteed);
             }
             Action::Merge if row.version < theirs.version || self.is_confirmed(1 - me) => {
                 self.clusters[me].row = theirs;
@@ -199,7 +202,7 @@ impl World {
             Action::TurnOff if self.is_active(me) => {
                 let (register, known) = (self.register.as_ref(), row.version);
                 self.register = Some(Register::revoked(register, known, (known, NAMES[me]))?);
-                self.set_phase(me, Phase::CatchingUp);
+                self.set_phase(me, SyncPhase::CatchingUp);
             }
             Action::RollBack if !self.is_active(me) => {
                 let cluster = &mut self.clusters[me];
@@ -226,7 +229,7 @@ impl Model for Pair {
         let cluster = Cluster {
             row: Stored {
                 version: 1,
-                phase: Phase::Guaranteed,
+                phase: SyncPhase::Guaranteed,
                 epoch: 1,
             },
             session: 1,

@@ -1,11 +1,13 @@
-//! An operator's choice for one namespace, and its form in the namespace's data.
+//! An operator's choice of automatic failover for one namespace.
 
 use std::{fmt, str::FromStr, time::Duration};
 
-/// The key of the namespace's data whose value is a [`Setting`].
-pub const POLICY_KEY: &str = "meridian.automaticFailover";
+use crate::Data;
 
-/// The value of [`POLICY_KEY`].
+/// The key of the namespace's data whose value is a [`Setting`].
+pub const AUTOMATIC_FAILOVER_KEY: &str = "meridian.automaticFailover";
+
+/// The value of [`AUTOMATIC_FAILOVER_KEY`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Setting {
     /// `off`, or no value.
@@ -30,6 +32,27 @@ pub struct Policy {
     pub from: i64,
 }
 
+/// The text is not a [`Setting`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{AUTOMATIC_FAILOVER_KEY} must be off, override, on or observe. The last two can be followed \
+     by ,wait ,interval=SECONDS and ,from=UNIX_SECONDS"
+)]
+pub struct InvalidSetting;
+
+impl Setting {
+    /// Reads it from a namespace's data.
+    pub fn read(data: &Data) -> Result<Self, InvalidSetting> {
+        data.get(AUTOMATIC_FAILOVER_KEY)
+            .map_or(Ok(Self::Off), |text| text.parse())
+    }
+
+    /// Returns the data of an update that stores it.
+    pub fn to_data(self) -> Data {
+        [(AUTOMATIC_FAILOVER_KEY.to_owned(), self.to_string())].into()
+    }
+}
+
 impl Default for Policy {
     fn default() -> Self {
         Self {
@@ -42,32 +65,26 @@ impl Default for Policy {
 }
 
 impl FromStr for Setting {
-    type Err = String;
+    type Err = InvalidSetting;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || {
-            format!(
-                "{POLICY_KEY} must be off, override, on or observe. The last two can be followed \
-                 by ,wait ,interval=SECONDS and ,from=UNIX_SECONDS"
-            )
-        };
+    fn from_str(text: &str) -> Result<Self, InvalidSetting> {
         let (mut parts, mut policy) = (text.split(','), Policy::default());
         match (text, parts.next()) {
             ("off", _) => return Ok(Self::Off),
             ("override", _) => return Ok(Self::Overridden),
             (_, Some("on")) => {}
             (_, Some("observe")) => policy.observes = true,
-            _ => return Err(invalid()),
+            _ => return Err(InvalidSetting),
         }
         for part in parts {
-            let seconds = |value: &str| value.parse::<u32>().map_err(|_| invalid());
+            let seconds = |value: &str| value.parse::<u32>().map_err(|_| InvalidSetting);
             match part.split_once('=') {
                 None if part == "wait" => policy.waits = true,
                 Some(("interval", value)) => {
                     policy.interval = Duration::from_secs(seconds(value)?.into());
                 }
                 Some(("from", value)) => policy.from = seconds(value)?.into(),
-                _ => return Err(invalid()),
+                _ => return Err(InvalidSetting),
             }
         }
         Ok(Self::On(policy))

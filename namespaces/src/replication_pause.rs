@@ -5,12 +5,11 @@
 
 use std::time::Duration;
 
-use namespaces::Namespace;
+use namespaces_keys::REPLICATION_PAUSE_KEY;
 use proto_ids::Timestamp;
 use proto_messages::time;
 
-/// The key in the namespace's data. Its value is a time in RFC 3339.
-pub const KEY: &str = namespaces::REPLICATION_PAUSE_KEY;
+use crate::namespace::Namespace;
 
 /// A pause applies for at most this long before its end.
 const LENGTH_MAX: Duration = Duration::from_secs(600);
@@ -27,7 +26,7 @@ pub fn is_paused(namespace: &Namespace, now: Timestamp) -> bool {
 pub fn describe(namespace: &Namespace, now: Timestamp) -> Option<String> {
     let end = end(namespace).filter(|_| is_paused(namespace, now))?;
     Some(format!(
-        "replication of namespace {:.100} is paused until {} by its data key {KEY}",
+        "replication of namespace {:.100} is paused until {} by its data key {REPLICATION_PAUSE_KEY}",
         namespace.name.as_str(),
         time::to_proto(end)
     ))
@@ -39,7 +38,7 @@ pub fn explains_lag(namespace: &Namespace, now: Timestamp) -> bool {
 }
 
 fn end(namespace: &Namespace) -> Option<Timestamp> {
-    let end = namespace.data.get(KEY)?.parse().ok()?;
+    let end = namespace.data.get(REPLICATION_PAUSE_KEY)?.parse().ok()?;
     Some(time::from_proto(&end))
 }
 
@@ -51,7 +50,9 @@ mod tests {
     fn a_pause_expires_and_has_a_maximum_length() {
         let state = |value: &str, second: i64| {
             let mut namespace = Namespace::default();
-            namespace.data.insert(KEY.into(), value.into());
+            namespace
+                .data
+                .insert(REPLICATION_PAUSE_KEY.into(), value.into());
             let now = Timestamp::from_millis(second * 1_000);
             (is_paused(&namespace, now), explains_lag(&namespace, now))
         };
