@@ -347,7 +347,7 @@ impl Manager {
     async fn decide(&self, request: &Request<'_>, stamp: Stamp) -> Result<Write, Refusal> {
         let named = match request {
             Request::Create(wanted, _) => wanted.clusters.as_slice(),
-            Request::Update(_, wanted) => &wanted.replication.clusters,
+            Request::Update(_, wanted) => &wanted.clusters,
             _ => &[],
         };
         self.0.clusters.resolve_all(named).await;

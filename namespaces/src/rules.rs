@@ -18,6 +18,7 @@ mod replicated_deletion;
 pub(crate) mod settings;
 pub(crate) mod size;
 pub(crate) mod task_queue;
+mod transition;
 mod update;
 mod version;
 mod workflow_rule;
@@ -38,7 +39,8 @@ pub use register::{Registration, register};
 pub use replicated_deletion::ReplicatedDeletion;
 pub(crate) use replicated_deletion::{is_obsolete, merge_deletion, remember_deletions};
 pub use task_queue::{configure_task_queue, merge_task_queue, task_queues_for_temporal};
-pub use update::{ALLOCATED, HANDOVER_MAX, ReplicationChange, Update, deprecate, update};
+pub use transition::{Activation, Expected, HANDOVER_MAX, Transition};
+pub use update::{ALLOCATED, Update, deprecate, update};
 pub use version::{VERSION_MAX, next_version, same_cluster};
 pub use workflow_rule::{
     RuleCondition, RuleField, create_workflow_rule, delete_workflow_rule, no_such_workflow_rule,

@@ -13,7 +13,7 @@ use futures::{StreamExt, future::join_all, stream};
 use namespaces::{
     Manager, Namespace, Refusal,
     clusters::rollback::{Effect, PeerResponses, Rollback, RollbackGuard, Stage},
-    rules::{ReplicationChange, Update},
+    rules::{Expected, Transition, Update},
 };
 use proto_ids::{ClusterName, NamespaceId};
 use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
@@ -250,14 +250,10 @@ impl RecoveryDeps {
             if (namespace.clusters.iter()).any(|peer| peers.get(peer) == Some(&None)) {
                 continue;
             }
-            let failover = Update {
-                replication: ReplicationChange {
-                    active_cluster: own.name.clone(),
-                    expected_version: Some(namespace.notification_version),
-                    ..Default::default()
-                },
-                ..Default::default()
-            };
+            let failover = Update::of(
+                Transition::activate(own.name.clone()),
+                Expected::Version(namespace.notification_version),
+            );
             manager.update(&namespace.name, failover).await?;
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use namespaces::{
     Namespace, Refusal,
-    rules::{ReplicationChange, Update},
+    rules::{Expected, Transition, Update},
 };
 use proto_ids::Timestamp;
 
@@ -46,15 +46,11 @@ async fn reconcile(deps: &WorkerDeps) -> Duration {
 }
 
 async fn undo(deps: &WorkerDeps, namespace: &Namespace) {
-    let wanted = Update {
-        replication: ReplicationChange {
-            handover: Some(false),
-            // Somebody who finished it meanwhile has won.
-            expected_version: Some(namespace.notification_version),
-            ..Default::default()
-        },
-        ..Default::default()
-    };
+    let wanted = Update::of(
+        Transition::EndHandover,
+        // Somebody who finished it meanwhile has won.
+        Expected::Version(namespace.notification_version),
+    );
     let manager = deps
         .manager
         .acting("UndoHandover", "it was not finished in time");

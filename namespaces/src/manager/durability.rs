@@ -12,7 +12,7 @@ use crate::{
     AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Namespace,
     error::Refusal,
     message::Outbox,
-    rules::{Authority, EndpointChange},
+    rules::{Authority, EndpointChange, Transition},
 };
 
 /// A peer pulls every 300 ms, and acknowledges with its next pull.
@@ -187,12 +187,9 @@ impl Request<'_> {
     fn works_without_peer(&self) -> bool {
         match self {
             Self::Update(_, wanted) => {
-                let replication = &wanted.replication;
                 // A change of policy takes effect through the witness.
                 let is_policy = wanted.data.keys().eq([AUTOMATIC_FAILOVER_KEY]);
-                !replication.active_cluster.is_empty()
-                    || replication.handover.is_some()
-                    || is_policy
+                wanted.transition != Transition::None || is_policy
             }
             Self::Merge(..) | Self::MergeTaskQueue(..) => true,
             _ => false,
@@ -205,8 +202,8 @@ impl Request<'_> {
         match self {
             Self::Update(name, wanted) => {
                 // An operator who tries to continue without the standby needs the actual reason.
-                let is_about_standby = wanted.data.contains_key(DURABILITY_KEY)
-                    || !wanted.replication.clusters.is_empty();
+                let is_about_standby =
+                    wanted.data.contains_key(DURABILITY_KEY) || !wanted.clusters.is_empty();
                 **name == namespace.name && !is_about_standby
             }
             Self::Deprecate(name) | Self::CreateRule(name, ..) | Self::DeleteRule(name, _) => {

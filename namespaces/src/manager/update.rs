@@ -30,7 +30,7 @@ impl Manager {
             // Before the witness, which a refused change must not reach.
             self.authority().check(Some(&before), after)?;
             self.check_synchronous(Some(&before), after)?;
-            if before.needs_revocation(after) && !wanted.replication.has_witness_consent {
+            if before.needs_revocation(after) && !wanted.has_witness_consent {
                 let witness = self.0.witness.get();
                 let missing = || Refusal::Precondition("this process has no witness".to_owned());
                 witness.ok_or_else(missing)?.revoke(&before, after).await?;

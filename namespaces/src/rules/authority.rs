@@ -118,7 +118,7 @@ mod tests {
     use super::{Authority::*, *};
     use crate::{
         PhaseRecord, SyncPhase,
-        rules::{Stamp, Update, samples, update},
+        rules::{Activation, Expected, Stamp, Transition, Update, samples, update},
     };
 
     const TENANT: Authority = Tenant {
@@ -152,10 +152,11 @@ mod tests {
         ALL.into_iter().filter(may).collect()
     }
 
-    fn fail_over(namespace: &mut Namespace, is_announced: bool) {
-        let mut wanted = Update::default();
-        wanted.replication.active_cluster = "east".into();
-        wanted.replication.is_announced = is_announced;
+    fn fail_over(namespace: &mut Namespace, activation: Activation) {
+        let wanted = Update::of(
+            Transition::Activate("east".into(), activation),
+            Expected::Any,
+        );
         let stamp = Stamp {
             now: Default::default(),
             notification_version: 1,
@@ -184,8 +185,14 @@ mod tests {
             }
             assert_eq!(set(REPLICATION_PAUSE_KEY), NO_TENANT);
             assert_eq!(allowed(before, |n| n.clusters.truncate(1)), NO_TENANT);
-            assert_eq!(allowed(before, |n| fail_over(n, true)), NO_TENANT);
-            assert_eq!(allowed(before, |n| fail_over(n, false)), ALL[1..]);
+            assert_eq!(
+                allowed(before, |n| fail_over(n, Activation::Announced)),
+                NO_TENANT
+            );
+            assert_eq!(
+                allowed(before, |n| fail_over(n, Activation::Requested)),
+                ALL[1..]
+            );
 
             assert_eq!(set("team"), ALL);
             assert_eq!(allowed(before, |n| n.description = "new".into()), ALL);

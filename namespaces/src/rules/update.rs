@@ -1,11 +1,8 @@
 //! Changing a namespace: its description, settings, clusters and active cluster.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    time::Duration,
-};
+use std::collections::{BTreeMap, HashMap};
 
-use proto_ids::{ClusterName, FormatLevel, Timestamp};
+use proto_ids::ClusterName;
 use proto_messages::{
     attributes::Aliases,
     temporal::api::{
@@ -16,15 +13,15 @@ use proto_messages::{
 };
 
 use crate::{
-    Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{
         change::{Change, Stamp},
         directory::Topology,
-        failover, handover,
+        failover,
         register::{NOT_MASTER, check_retention},
         replicas,
+        transition::{Expected, Transition},
     },
 };
 
@@ -46,40 +43,31 @@ pub struct Update {
     pub config: Option<NamespaceConfig>,
     /// A bad binary's checksum to forget.
     pub delete_bad_binary: String,
-    /// Clusters, active cluster, handover.
-    pub replication: ReplicationChange,
+    /// All its clusters.
+    pub clusters: Vec<ClusterName>,
     /// Whether a local namespace becomes global.
     pub promote: bool,
-}
-
-/// The changes to its clusters.
-#[derive(Clone, Debug, Default)]
-pub struct ReplicationChange {
-    /// The active cluster; empty leaves it.
-    pub active_cluster: ClusterName,
-    /// All clusters; empty leaves them.
-    pub clusters: Vec<ClusterName>,
-    /// Whether writes are held back; `None` leaves it.
-    pub handover: Option<bool>,
-    /// How long they are held back at most; by default [`HANDOVER_MAX`].
-    pub hold_for: Option<Duration>,
-    /// Refuse when the row was written since it had this `notification_version`.
-    pub expected_version: Option<i64>,
-    /// Refuse unless the namespace is still in the handover with this deadline.
-    pub expected_handover: Option<Timestamp>,
-    /// The new active cluster comes from another cluster's switchover, which has lost nothing.
-    pub is_announced: bool,
+    /// A handover or a failover.
+    pub transition: Transition,
+    /// The row that it may change.
+    pub expected: Expected,
     /// The witness's register already allows this change.
     pub has_witness_consent: bool,
-    /// The new active cluster is known to have every acknowledged write.
-    pub is_in_sync: bool,
+}
+
+impl Update {
+    /// An update that changes no setting.
+    pub fn of(transition: Transition, expected: Expected) -> Self {
+        Self {
+            transition,
+            expected,
+            ..Self::default()
+        }
+    }
 }
 
 /// Why a field gets no second name.
 pub const ALLOCATED: &str = "Custom search attribute field name already allocated.";
-
-/// How long a hand-over may last when its caller names nothing shorter, as Temporal's own does.
-pub const HANDOVER_MAX: Duration = Duration::from_secs(30);
 
 /// The namespace after the update; `None` when nothing would change.
 pub fn update(
@@ -88,28 +76,10 @@ pub fn update(
     wanted: Update,
     stamp: Stamp,
 ) -> Result<Option<Change>, Refusal> {
-    let expected = &wanted.replication;
-    let handover = before.pause.deadline();
-    if (expected.expected_version).is_some_and(|version| version != before.notification_version)
-        || (expected.expected_handover).is_some_and(|until| Some(until) != handover)
-    {
-        return Err(Refusal::Precondition(format!(
-            "namespace {} was modified concurrently; retry the request",
-            before.name
-        )));
-    }
-    if wanted.replication.handover.is_some()
-        && wanted.replication.active_cluster.is_empty()
-        && before.is_held_since_restore()
-    {
-        return Err(Refusal::Precondition(format!(
-            "namespace {} is blocked because this cluster's database was restored from a backup; run `meridian \
-             namespace failover` to unblock it",
-            before.name
-        )));
-    }
+    wanted.expected.check(before)?;
+    wanted.transition.check(before)?;
     let mut after = before.clone();
-    let fails_over = !wanted.replication.active_cluster.is_empty();
+    let fails_over = matches!(wanted.transition, Transition::Activate(..));
     let promotes = wanted.promote && !before.is_global;
     describe(&mut after, &wanted, fails_over)?;
     if let Some(config) = wanted.config {
@@ -126,7 +96,7 @@ pub fn update(
             wanted.delete_bad_binary
         )));
     }
-    let clusters = replicas::distinct(wanted.replication.clusters);
+    let clusters = replicas::distinct(wanted.clusters);
     if !clusters.is_empty() {
         after.clusters = clusters;
     }
@@ -135,19 +105,6 @@ pub fn update(
     }
     super::durability::apply(&topology.current, Some(before), &mut after)?;
     crate::reconnect_timeout::check(topology, Some(before), &after)?;
-    if let Some(hold) = wanted.replication.handover
-        && !fails_over
-        && hold != after.pause.is_on()
-    {
-        after.pause = if hold {
-            handover::check(&after)?;
-            let hold_for = wanted.replication.hold_for.unwrap_or(HANDOVER_MAX);
-            let until = stamp.now.plus(hold_for.min(HANDOVER_MAX));
-            Pause::Handover { until }
-        } else {
-            Pause::None
-        };
-    }
     if before.is_global && fails_over && differs(before, &after) {
         return Err(Refusal::invalid(
             "Cannot set active cluster to current cluster when other parameters are set.",
@@ -156,21 +113,9 @@ pub fn update(
     if differs(before, &after) {
         after.config_version += 1;
     }
-    if fails_over {
-        let to = &wanted.replication.active_cluster;
-        match after.is_global {
-            true => failover::fail_over(topology, &mut after, to, stamp)?,
-            false => after.active_cluster = to.clone(),
-        }
-        if wanted.replication.is_announced && !before.is_held_since_restore() {
-            after.rewind_version = before.rewind_version;
-        }
-        let takes_over = *to == topology.current && before.confirming_standby() == Some(to);
-        let level = topology.clusters.get(to).and_then(|own| own.format_level);
-        if takes_over && wanted.replication.is_in_sync && Some(FormatLevel::V6) <= level {
-            after.fenced_version = Some(before.failover_version);
-        }
-    }
+    wanted
+        .transition
+        .apply(topology, before, &mut after, stamp)?;
     match before.is_global && fails_over {
         true => replicas::check_active(topology, &after)?,
         false => replicas::check(topology, &after)?,

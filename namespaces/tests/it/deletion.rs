@@ -57,8 +57,10 @@ async fn messages(from: &Cluster, to: &str, store: Option<&str>) -> Vec<Namespac
 }
 
 pub(super) async fn take_over(cluster: &Cluster) {
-    let mut wanted = Update::default();
-    wanted.replication.active_cluster = cluster.clusters.current_name();
+    let wanted = Update::of(
+        Transition::activate(cluster.clusters.current_name()),
+        Expected::Any,
+    );
     cluster
         .manager
         .update(&"orders".into(), wanted)
@@ -192,8 +194,10 @@ async fn temporal_and_earlier_releases_receive_no_deletion() {
 #[tokio::test]
 async fn a_cluster_that_has_left_deletes_only_its_own_copy() {
     let ([west, east, _], old) = three_clusters().await;
-    let mut without_east = Update::default();
-    without_east.replication.clusters = vec!["west".into(), "north".into()];
+    let without_east = Update {
+        clusters: vec!["west".into(), "north".into()],
+        ..Default::default()
+    };
     west.manager
         .update(&"orders".into(), without_east)
         .await

@@ -171,8 +171,7 @@ async fn a_digest_reveals_a_missed_change_and_a_failover_brings_it() {
     let position = pull(&west, &east, missed).await;
     assert!(east.manager.deployments_differ(&id, digest));
 
-    let mut failover = Update::default();
-    failover.replication.active_cluster = "east".into();
+    let failover = Update::of(Transition::activate("east"), Expected::Any);
     west.manager
         .update(&"orders".into(), failover)
         .await

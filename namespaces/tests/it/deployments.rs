@@ -45,8 +45,7 @@ async fn an_older_cluster_blocks_deployments_and_cannot_become_active() {
     create().await.unwrap().unwrap();
 
     announce(FormatLevel::V3).await;
-    let mut failover = Update::default();
-    failover.replication.active_cluster = "east".into();
+    let failover = Update::of(Transition::activate("east"), Expected::Any);
     let refused = west.manager.update(&namespace.name, failover).await;
     assert!(blames(refused.unwrap_err(), "east"));
 }

@@ -11,7 +11,7 @@ use cluster_runtime::Random;
 use namespaces::{
     Namespace,
     clusters::{adopt, restored},
-    rules::{ReplicationChange, Update},
+    rules::{Expected, HANDOVER_MAX, Transition, Update},
 };
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
 use schema_store::{
@@ -210,19 +210,9 @@ async fn a_cluster_that_was_put_back_holds_what_others_have_and_has_a_new_id() {
         assert!(held.is_held_since_restore(), "after {writes} writes");
         assert_eq!(held.failover_version, made.failover_version);
         // Nobody lifts it but a failover, and that raises the version.
-        let change = |replication| Update {
-            replication,
-            ..Default::default()
-        };
-        let lifted = change(ReplicationChange {
-            handover: Some(false),
-            ..Default::default()
-        });
+        let lifted = Update::of(Transition::EndHandover, Expected::Any);
         assert!(west.manager.update(&made.name, lifted).await.is_err());
-        let failed_over = change(ReplicationChange {
-            active_cluster: "west".into(),
-            ..Default::default()
-        });
+        let failed_over = Update::of(Transition::activate("west"), Expected::Any);
         let after = west.manager.update(&made.name, failed_over).await.unwrap();
         assert!(!after.pause.is_on());
         assert!(after.failover_version > made.failover_version);
@@ -240,24 +230,19 @@ async fn a_switchover_broken_off_between_hold_and_flip_leaves_one_side() {
     for flips in [false, true] {
         let (store, made, _) = stopped_west().await;
         let mortal = start_on(dying(&store, 1 + usize::from(flips)), "west", 1).await;
-        let change = |active: &str, handover, expected| Update {
-            replication: ReplicationChange {
-                active_cluster: active.into(),
-                handover,
-                expected_version: Some(expected),
-                ..Default::default()
-            },
-            ..Default::default()
-        };
-        let hold = change("", Some(true), made.notification_version);
+        let change = |transition, version| Update::of(transition, Expected::Version(version));
+        let hold = change(
+            Transition::BeginHandover(HANDOVER_MAX),
+            made.notification_version,
+        );
         let held = mortal.manager.update(&made.name, hold).await.unwrap();
-        let flip = change("east", None, held.notification_version);
+        let flip = change(Transition::activate("east"), held.notification_version);
         let flipped = mortal.manager.update(&made.name, flip.clone()).await;
         assert_eq!(flipped.is_ok(), flips);
         mortal.tasks.kill().await;
 
         let west = start_on(store, "west", 1).await;
-        let undo = change("", Some(false), held.notification_version);
+        let undo = change(Transition::EndHandover, held.notification_version);
         let undone = west.manager.update(&made.name, undo).await;
         assert_eq!(undone.is_ok(), !flips, "{undone:?}");
         let late = west.manager.update(&made.name, flip).await;

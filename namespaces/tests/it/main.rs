@@ -17,7 +17,7 @@ use namespaces::{
     Changed, ClusterInfo, Clusters, Manager, ManagerOptions, MessageError, Outbox, Refusal,
     Registry, SYSTEM_NAMESPACE_ID,
     clusters::key::{KeyStep, change_key},
-    rules::{EndpointChange, OwnCluster, Registration, ReplicationChange, Update},
+    rules::{EndpointChange, Expected, OwnCluster, Registration, Transition, Update},
 };
 use proto_messages::temporal::api::nexus::v1::{
     EndpointSpec, EndpointTarget,
@@ -154,8 +154,10 @@ async fn a_new_cluster_gets_an_endpoint_that_the_one_who_added_it_did_not_know()
     east.manager.change_endpoint("1", &wanted).await.unwrap();
     let of_east = pull(&east, &north, -1).await;
 
-    let mut extend = Update::default();
-    extend.replication.clusters = vec!["west".into(), "east".into(), "north".into()];
+    let extend = Update {
+        clusters: vec!["west".into(), "east".into(), "north".into()],
+        ..Default::default()
+    };
     west.manager.update(&"orders".into(), extend).await.unwrap();
     pull(&west, &north, -1).await;
     assert!(north.manager.endpoints().await.unwrap().all().is_empty());
@@ -171,8 +173,7 @@ async fn a_failover_gets_through_beside_endpoints_that_are_refused() {
     east.clusters.upsert(described(&west)).await.unwrap();
     west.manager.register(orders()).await.unwrap();
     pull(&west, &east, -1).await;
-    let mut moved = Update::default();
-    moved.replication.active_cluster = "east".into();
+    let moved = Update::of(Transition::activate("east"), Expected::Any);
     west.manager.update(&"orders".into(), moved).await.unwrap();
     let told = west.outbox.pull(&"east".into(), None, -1, -1).await;
     let last = told.unwrap().replication_tasks.pop().unwrap();
@@ -201,13 +202,7 @@ async fn a_namespace_fails_over_there_and_back() {
     assert!(!copy.is_active_in(&"east".into()));
 
     // The side that takes over says so, and the other is notified of it.
-    let over = Update {
-        replication: ReplicationChange {
-            active_cluster: "east".into(),
-            ..Default::default()
-        },
-        ..Default::default()
-    };
+    let over = Update::of(Transition::activate("east"), Expected::Any);
     let after = east.manager.update(&"orders".into(), over).await.unwrap();
     assert_eq!(after.failover_version.get(), 2);
     pull(&east, &west, -1).await;

@@ -2,7 +2,7 @@
 
 use namespaces::{
     Refusal,
-    rules::{Registration, Update},
+    rules::{Expected, HANDOVER_MAX, Registration, Transition, Update},
 };
 use proto_ids::NamespaceId;
 
@@ -18,8 +18,10 @@ async fn added() -> (Cluster, NamespaceId) {
         ..orders()
     };
     let id = west.manager.register(alone).await.unwrap().id.clone();
-    let mut extend = Update::default();
-    extend.replication.clusters = orders().clusters;
+    let extend = Update {
+        clusters: orders().clusters,
+        ..Default::default()
+    };
     west.manager.update(&"orders".into(), extend).await.unwrap();
     pull(&west, &east, -1).await;
     assert!(is_partial(&east, &id));
@@ -82,12 +84,17 @@ async fn a_change_that_was_made_already_is_known_to_the_host_that_says_so() {
 async fn the_mark_stays_while_writes_are_held_back() {
     let (east, id) = added().await;
     let (name, west) = ("orders".into(), "west".into());
-    let mut moved = Update::default();
-    moved.replication.active_cluster = "east".into();
+    let moved = Update::of(Transition::activate("east"), Expected::Any);
     east.manager.update(&name, moved).await.unwrap();
     let hold = async |is_held| {
-        let mut change = Update::default();
-        change.replication.handover = Some(is_held);
+        let change = Update::of(
+            if is_held {
+                Transition::BeginHandover(HANDOVER_MAX)
+            } else {
+                Transition::EndHandover
+            },
+            Expected::Any,
+        );
         east.manager.update(&name, change).await.unwrap();
     };
     hold(true).await;

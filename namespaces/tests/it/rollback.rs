@@ -6,7 +6,7 @@ use namespaces::{
         restored,
         rollback::{RollbackGuard, Stage},
     },
-    rules::{OwnCluster, Update},
+    rules::{Expected, OwnCluster, Transition, Update},
 };
 use proto_ids::FailoverVersion;
 
@@ -40,8 +40,7 @@ fn is_held(host: &Cluster) -> bool {
 }
 
 async fn fail_over(host: &Cluster, to: &str) -> i64 {
-    let mut update = Update::default();
-    update.replication.active_cluster = to.into();
+    let update = Update::of(Transition::activate(to), Expected::Any);
     let updated = host.manager.update(&"orders".into(), update).await;
     updated.unwrap().failover_version.get()
 }

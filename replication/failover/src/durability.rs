@@ -12,7 +12,7 @@ use cluster_runtime::{TaskKind, Tasks};
 use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::{
     Clusters, DatabasePair, Namespace, PhaseRecord, SyncPhase,
-    rules::{ReplicationChange, Update},
+    rules::{Expected, Update},
 };
 use proto_replication::meridian::replication::v1::AwaitConfirmationRequest;
 use replication_verify::completeness::{self, Check, Purpose};
@@ -216,10 +216,7 @@ async fn store_phase(
     let stored = unchanged(cluster, known).await?;
     let wanted = Update {
         data: record.to_data(),
-        replication: ReplicationChange {
-            expected_version: Some(stored.notification_version),
-            ..Default::default()
-        },
+        expected: Expected::Version(stored.notification_version),
         ..Default::default()
     };
     let why = format!("synchronous replication is {}", phase.name());

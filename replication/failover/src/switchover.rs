@@ -17,7 +17,7 @@ use cluster_rpc::{ReplicationClient, status};
 use cluster_runtime::{Env, Settings, terminal::shell_option};
 use namespaces::{
     Clusters, Manager, Namespace,
-    rules::{HANDOVER_MAX, ReplicationChange, Update},
+    rules::{Expected, HANDOVER_MAX, Transition, Update},
 };
 use proto_ids::{ClusterName, NamespaceName, Timestamp};
 use proto_messages::time;
@@ -326,15 +326,10 @@ impl Run {
         let manager = &self.deps.manager;
         let mut known = self.namespace.clone();
         loop {
-            let wanted = Update {
-                replication: ReplicationChange {
-                    handover: Some(true),
-                    hold_for: Some(self.max_pause + DEADLINE_SLACK),
-                    expected_version: Some(known.notification_version),
-                    ..Default::default()
-                },
-                ..Default::default()
-            };
+            let wanted = Update::of(
+                Transition::BeginHandover(self.max_pause + DEADLINE_SLACK),
+                Expected::Version(known.notification_version),
+            );
             let refusal = match manager.update(&known.name, wanted).await {
                 Ok(held) => return Ok(held),
                 Err(refusal) => refusal,

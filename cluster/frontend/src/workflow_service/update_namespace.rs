@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster_rpc::{guard::AuthenticatedPeer, origin, status};
 use namespaces::{
     Manager, Namespace,
-    rules::{ReplicationChange, Update},
+    rules::{Activation, Expected, HANDOVER_MAX, Transition, Update},
 };
 use proto_ids::NamespaceName;
 use proto_messages::temporal::api::{
@@ -61,7 +61,7 @@ async fn update(
         .map(|c| c.active_cluster_name.clone())
         .unwrap_or_default();
     if target.is_empty() {
-        return apply_update(request, host, &caller, None).await;
+        return apply_update(request, host, &caller, Expected::Any).await;
     }
     let before = host.manager.get(&request.namespace.as_str().into()).await;
     let before = before.map_err(refusal::of_change)?;
@@ -73,16 +73,16 @@ async fn update(
         return accept_announcement(host, &caller, &before, target, version).await;
     }
     let actor = origin::actor(caller.metadata(), caller.extensions());
-    let mut checked_version = None;
+    let mut checked = Expected::Any;
     if is_guarded(host, &before, &target) {
         if before.active_cluster.as_str() != target {
             let hooks = &host.failover_hooks;
             hooks.check_target(&actor, before.clone(), &target).await?;
         }
         // A cluster may take over or continue alone from here on, which changes the row.
-        checked_version = Some(before.notification_version);
+        checked = Expected::Version(before.notification_version);
     }
-    let response = apply_update(request, host, &caller, checked_version).await?;
+    let response = apply_update(request, host, &caller, checked).await?;
     if before.is_global && before.failover_version.get() != response.failover_version {
         host.failover_hooks
             .failed_over(&actor, &before, &target, response.failover_version)
@@ -112,26 +112,21 @@ async fn accept_announcement(
     version: i64,
 ) -> Result<UpdateNamespaceResponse, Status> {
     if stored.failover_version.get() < version {
-        let update = Update {
-            replication: ReplicationChange {
-                active_cluster: target.into(),
-                expected_version: Some(stored.notification_version),
-                is_announced: true,
-                ..Default::default()
-            },
-            ..Default::default()
-        };
+        let update = Update::of(
+            Transition::Activate(target.into(), Activation::Announced),
+            Expected::Version(stored.notification_version),
+        );
         update_as(host, caller, &stored.name, &update).await?;
     }
     Ok(UpdateNamespaceResponse::default())
 }
 
-/// Applies the request. With `expected_version`, only to the row that has it.
+/// Applies the request. It fails unless the stored row is the expected one.
 async fn apply_update(
     mut request: UpdateNamespaceRequest,
     host: &Host,
     caller: &Request<()>,
-    expected_version: Option<i64>,
+    expected: Expected,
 ) -> Result<UpdateNamespaceResponse, Status> {
     if let Some(config) = &mut request.config {
         archive::admit_update(host, &request.namespace, config).await?;
@@ -150,11 +145,11 @@ async fn apply_update(
         data: without_server_keys(info.data),
         config: request.config,
         delete_bad_binary: request.delete_bad_binary,
-        replication: ReplicationChange {
-            expected_version,
-            ..replication_change(replication)?
-        },
+        transition: transition(&replication)?,
+        clusters: names(replication.clusters),
         promote: request.promote_namespace,
+        expected,
+        has_witness_consent: false,
     };
     let namespace = update_as(host, caller, &request.namespace.into(), &wanted).await?;
     let told = described(host, &namespace);
@@ -179,17 +174,16 @@ async fn update_as(
         .await
 }
 
-fn replication_change(config: NamespaceReplicationConfig) -> Result<ReplicationChange, Status> {
-    let handover = match ReplicationState::try_from(config.state) {
-        Ok(ReplicationState::Unspecified) => None,
-        Ok(ReplicationState::Normal) => Some(false),
-        Ok(ReplicationState::Handover) => Some(true),
-        Err(_) => return Err(status::invalid_argument("Invalid replication state.")),
-    };
-    Ok(ReplicationChange {
-        active_cluster: config.active_cluster_name.into(),
-        clusters: names(config.clusters),
-        handover,
-        ..Default::default()
+/// A request that names an active cluster is a failover, whatever replication state it names.
+fn transition(config: &NamespaceReplicationConfig) -> Result<Transition, Status> {
+    let state = ReplicationState::try_from(config.state)
+        .map_err(|_| status::invalid_argument("Invalid replication state."))?;
+    if !config.active_cluster_name.is_empty() {
+        return Ok(Transition::activate(config.active_cluster_name.as_str()));
+    }
+    Ok(match state {
+        ReplicationState::Unspecified => Transition::None,
+        ReplicationState::Normal => Transition::EndHandover,
+        ReplicationState::Handover => Transition::BeginHandover(HANDOVER_MAX),
     })
 }

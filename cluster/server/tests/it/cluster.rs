@@ -8,7 +8,7 @@ use cluster_server::{
     Node, NodeStore, Role,
     config::{self, HttpConfig, NodeConfig},
 };
-use namespaces::rules::{ReplicationChange, Update};
+use namespaces::rules::{Expected, HANDOVER_MAX, Transition, Update};
 use proto_ids::ShardId;
 use proto_messages::temporal::api::{
     command::v1::{Command, ScheduleActivityTaskCommandAttributes, command},
@@ -389,14 +389,12 @@ impl Cluster {
     }
 
     pub async fn hold(&self, hold: bool) {
-        let replication = ReplicationChange {
-            handover: Some(hold),
-            ..Default::default()
+        let transition = if hold {
+            Transition::BeginHandover(HANDOVER_MAX)
+        } else {
+            Transition::EndHandover
         };
-        let wanted = Update {
-            replication,
-            ..Default::default()
-        };
+        let wanted = Update::of(transition, Expected::Any);
         let manager = self.node.manager();
         manager.update(&"orders".into(), wanted).await.unwrap();
     }

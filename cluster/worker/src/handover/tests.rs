@@ -24,14 +24,10 @@ async fn a_hold_nobody_finished_ends_at_its_deadline_and_not_before() {
         ..Default::default()
     };
     manager.register(wanted).await.expect("register");
-    let hold = Update {
-        replication: ReplicationChange {
-            handover: Some(true),
-            hold_for: Some(Duration::from_secs(5)),
-            ..Default::default()
-        },
-        ..Default::default()
-    };
+    let hold = Update::of(
+        Transition::BeginHandover(Duration::from_secs(5)),
+        Expected::Any,
+    );
     manager.update(&name, hold).await.expect("hold");
     let held = || async {
         Arc::unwrap_or_clone(manager.get(&name).await.expect("get"))

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use proto_messages::temporal::server::api::enums::v1::NamespaceOperation::{Create, Update};
 
 use super::*;
-use crate::rules::{ReplicationChange, Update as Wanted, filled, samples, update};
+use crate::rules::{Expected, Transition, Update as Wanted, filled, samples, update};
 
 const STAMP: Stamp = Stamp {
     now: proto_ids::Timestamp::from_millis(9_000),
@@ -339,14 +339,7 @@ fn versions_that_cannot_be_are_not_taken() {
 #[test]
 fn only_a_failover_without_a_handover_raises_the_rewind_version() {
     let to_east = |from: &Namespace| {
-        let replication = ReplicationChange {
-            active_cluster: "east".into(),
-            ..Default::default()
-        };
-        let wanted = Wanted {
-            replication,
-            ..Default::default()
-        };
+        let wanted = Wanted::of(Transition::activate("east"), Expected::Any);
         update(&samples::topology("west"), from, wanted, STAMP)
             .unwrap()
             .unwrap()
@@ -391,13 +384,11 @@ proptest! {
         let mut source = samples::global("west");
         let mut messages = vec![task(&source, Create)];
         for (i, step) in steps.iter().enumerate() {
-            let to = |cluster: &str| ReplicationChange {
-                active_cluster: cluster.into(), ..Default::default()
-            };
+            let to = |cluster: &str| Wanted::of(Transition::activate(cluster), Expected::Any);
             let wanted = match step {
                 0 => Wanted { description: format!("step {i}"), ..Default::default() },
-                1 => Wanted { replication: to("east"), ..Default::default() },
-                2 => Wanted { replication: to("west"), ..Default::default() },
+                1 => to("east"),
+                2 => to("west"),
                 _ => Wanted { data: [(format!("k{i}"), "v".into())].into(), ..Default::default() },
             };
             let stamp = Stamp { notification_version: i as i64, ..STAMP };
@@ -428,10 +419,7 @@ proptest! {
         let run = |side: &str, moves: &[bool]| {
             moves.iter().fold(start.clone(), |namespace, to_east| {
                 let to = if *to_east { "east" } else { "west" };
-                let replication = ReplicationChange {
-                    active_cluster: to.into(), ..Default::default()
-                };
-                let wanted = Wanted { replication, ..Default::default() };
+                let wanted = Wanted::of(Transition::activate(to), Expected::Any);
                 let changed = update(&samples::topology(side), &namespace, wanted, STAMP).unwrap();
                 changed.map_or(namespace, |c| c.namespace)
             })

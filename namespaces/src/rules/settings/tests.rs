@@ -16,7 +16,7 @@ use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttr
 use super::*;
 use crate::{
     ClusterInfo,
-    rules::{self, Merge, Stamp, Update, samples},
+    rules::{self, HANDOVER_MAX, Merge, Stamp, Transition, Update, samples},
 };
 
 const NAMES: [&str; 3] = ["west", "east", "north"];
@@ -115,10 +115,16 @@ impl Side {
             Op::ToggleSouth => {
                 let south = (!self.namespace.lives_in(&"south".into())).then_some("south");
                 let clusters = south.into_iter().chain(NAMES);
-                wanted.replication.clusters = clusters.map(Into::into).collect();
+                wanted.clusters = clusters.map(Into::into).collect();
             }
-            Op::Handover(hold) => wanted.replication.handover = Some(hold),
-            Op::TakeOver => wanted.replication.active_cluster = self.topology.current.clone(),
+            Op::Handover(hold) => {
+                wanted.transition = if hold {
+                    Transition::BeginHandover(HANDOVER_MAX)
+                } else {
+                    Transition::EndHandover
+                }
+            }
+            Op::TakeOver => wanted.transition = Transition::activate(self.topology.current.clone()),
             Op::ToggleRule(_) | Op::Weight(..) => {}
         }
         wanted.config = Some(config);
@@ -448,8 +454,10 @@ fn an_attribute_added_with_two_types_gets_the_winners() {
 fn the_loser_cannot_remove_the_new_active_cluster() {
     let mut world = World::new([Kind::Level3; 3]);
     let west = &mut world.sides[WEST];
-    let mut without_east = Update::default();
-    without_east.replication.clusters = vec!["west".into(), "north".into()];
+    let without_east = Update {
+        clusters: vec!["west".into(), "north".into()],
+        ..Default::default()
+    };
     let change = rules::update(
         &west.topology,
         &west.namespace,

@@ -4,7 +4,10 @@ use proto_ids::Timestamp;
 use proto_messages::temporal::api::namespace::v1::BadBinaries;
 
 use super::*;
-use crate::rules::samples;
+use crate::{
+    Pause,
+    rules::{HANDOVER_MAX, samples},
+};
 
 const STAMP: Stamp = Stamp {
     now: Timestamp::from_millis(5_000),
@@ -24,23 +27,18 @@ fn refuse(before: &Namespace, wanted: Update) -> String {
 }
 
 fn to(cluster: &str) -> Update {
-    Update {
-        replication: ReplicationChange {
-            active_cluster: cluster.into(),
-            ..Default::default()
-        },
-        ..Default::default()
-    }
+    Update::of(Transition::activate(cluster), Expected::Any)
 }
 
 fn hold(handover: bool) -> Update {
-    Update {
-        replication: ReplicationChange {
-            handover: Some(handover),
-            ..Default::default()
+    Update::of(
+        if handover {
+            Transition::BeginHandover(HANDOVER_MAX)
+        } else {
+            Transition::EndHandover
         },
-        ..Default::default()
-    }
+        Expected::Any,
+    )
 }
 
 fn described(text: &str) -> Update {
@@ -228,10 +226,7 @@ fn promotion_gives_the_first_version_and_clusters_come_after() {
     assert!(global.is_global);
     assert_eq!(global.failover_version.get(), 1);
     let spread = Update {
-        replication: ReplicationChange {
-            clusters: vec!["west".into(), "east".into()],
-            ..Default::default()
-        },
+        clusters: vec!["west".into(), "east".into()],
         ..Default::default()
     };
     let change = apply(&global, spread);
@@ -239,10 +234,7 @@ fn promotion_gives_the_first_version_and_clusters_come_after() {
     assert_eq!(change.namespace.config_version, global.config_version + 1);
     // The cluster that is removed is notified of it once more.
     let shrink = Update {
-        replication: ReplicationChange {
-            clusters: vec!["west".into()],
-            ..Default::default()
-        },
+        clusters: vec!["west".into()],
         ..Default::default()
     };
     let change = apply(&change.namespace, shrink);

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use cluster_audit::Actor;
 use namespaces::{
     PhaseRecord, SyncPhase,
-    rules::{ReplicationChange, Update},
+    rules::{Activation, Expected, Transition, Update},
 };
 use proto_failover::meridian::failover::v1::{OperationKind, Outcome, StartOperationRequest};
 use proto_replication::temporal::server::api::adminservice::v1::{
@@ -77,19 +77,15 @@ pub(super) async fn store(
     let (cluster, known) = (deps.cluster(), &member.namespace);
     let stored = durability::unchanged(cluster, known).await?;
     let mut update = Update {
-        replication: ReplicationChange {
-            expected_version: Some(stored.notification_version),
-            has_witness_consent: true,
-            ..Default::default()
-        },
+        expected: Expected::Version(stored.notification_version),
+        has_witness_consent: true,
         ..Default::default()
     };
     let action = if member.is_active() {
         update.data = PhaseRecord::new(SyncPhase::CatchingUp, known.failover_version).to_data();
         "ContinueAlone"
     } else {
-        update.replication.active_cluster = member.here.clone();
-        update.replication.is_in_sync = true;
+        update.transition = Transition::Activate(member.here.clone(), Activation::InSync);
         // Audit queries find every forced failover under this name.
         "UpdateNamespace"
     };

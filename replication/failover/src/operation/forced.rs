@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster_audit::{Action, Begun};
 use namespaces::{
     Namespace, Refusal,
-    rules::{ReplicationChange, Update},
+    rules::{Activation, Expected, Transition, Update},
 };
 use proto_failover::meridian::failover::v1::{LossForecast, Outcome, StartOperationRequest};
 use replication_verify::completeness::is_complete;
@@ -114,11 +114,11 @@ async fn within_limits(
         }
         Ok(_) if request.dry_run => Conclusion(Outcome::Ready, String::new()),
         Ok(_) => {
-            let change = ReplicationChange {
-                is_in_sync: !forecast.guarantee.is_empty(),
-                ..Default::default()
+            let activation = match forecast.claimed_guarantee() {
+                Some(_) => Activation::InSync,
+                None => Activation::Requested,
             };
-            activate(context, request, change, journal).await
+            activate(context, request, activation, journal).await
         }
     }
 }
@@ -130,7 +130,7 @@ pub(super) async fn end_handover(
     journal: &Journal,
 ) -> Conclusion {
     if request.accept_unknown && !request.dry_run {
-        return activate(context, request, ReplicationChange::default(), journal).await;
+        return activate(context, request, Activation::Requested, journal).await;
     }
     let (name, target) = (&context.namespace.name, &context.target);
     let recovery = context
@@ -155,7 +155,7 @@ pub(super) async fn end_handover(
 async fn activate(
     context: &MoveContext,
     request: &StartOperationRequest,
-    change: ReplicationChange,
+    activation: Activation,
     journal: &Journal,
 ) -> Conclusion {
     let (audit, target) = (&context.deps.services().audit, &context.target);
@@ -163,7 +163,7 @@ async fn activate(
         Ok(begun) => begun,
         Err(refusal) => return failure(&refusal),
     };
-    let changed = match change_active(context, change).await {
+    let changed = match change_active(context, activation).await {
         Ok(changed) => changed,
         Err(refusal) => {
             audit
@@ -212,19 +212,15 @@ fn audited_result(namespace: &Namespace, journal: &Journal) -> String {
 /// Makes the target active, unless another failover has happened since the checks.
 async fn change_active(
     context: &MoveContext,
-    change: ReplicationChange,
+    activation: Activation,
 ) -> Result<Arc<Namespace>, Refusal> {
     let manager = &context.deps.cluster().manager;
     let mut known = context.namespace.clone();
     loop {
-        let update = Update {
-            replication: ReplicationChange {
-                active_cluster: context.target.clone(),
-                expected_version: Some(known.notification_version),
-                ..change.clone()
-            },
-            ..Default::default()
-        };
+        let update = Update::of(
+            Transition::Activate(context.target.clone(), activation),
+            Expected::Version(known.notification_version),
+        );
         let refusal = match manager.update(&known.name, update).await {
             Ok(changed) => return Ok(changed),
             Err(refusal) => refusal,

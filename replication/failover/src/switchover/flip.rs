@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use namespaces::{
     Namespace,
-    rules::{ReplicationChange, Update},
+    rules::{Expected, Transition, Update},
 };
 
 use super::{Run, drain::Drained};
@@ -18,14 +18,10 @@ impl Run {
         _: Drained,
     ) -> Result<Arc<Namespace>, String> {
         let deadline = held.pause.deadline().ok_or("the handover has ended")?;
-        let wanted = Update {
-            replication: ReplicationChange {
-                active_cluster: self.to.clone(),
-                expected_handover: Some(deadline),
-                ..Default::default()
-            },
-            ..Default::default()
-        };
+        let wanted = Update::of(
+            Transition::activate(self.to.clone()),
+            Expected::Handover(deadline),
+        );
         let flipped = self.deps.manager.update(&self.namespace.name, wanted).await;
         flipped.map_err(|refusal| format!("cannot change the active cluster: {refusal}"))
     }

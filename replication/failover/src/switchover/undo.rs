@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use namespaces::{
     Namespace, Refusal,
-    rules::{ReplicationChange, Update},
+    rules::{Expected, Transition, Update},
 };
 use proto_replication::meridian::replication::v1::switchover_progress::Step;
 use tokio::time::{Instant, sleep};
@@ -50,14 +50,10 @@ impl Run {
         if !stored.is_in_planned_handover() || stored.pause != held.pause {
             return Ok(());
         }
-        let wanted = Update {
-            replication: ReplicationChange {
-                handover: Some(false),
-                expected_version: Some(stored.notification_version),
-                ..Default::default()
-            },
-            ..Default::default()
-        };
+        let wanted = Update::of(
+            Transition::EndHandover,
+            Expected::Version(stored.notification_version),
+        );
         let updated = self.deps.manager.update(&stored.name, wanted).await;
         updated.map(drop)
     }

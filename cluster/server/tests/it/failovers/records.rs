@@ -1,6 +1,6 @@
 //! Every forced failover has a record and a loss window, until its retention ends.
 
-use namespaces::rules::{ReplicationChange, Update};
+use namespaces::rules::{Expected, Transition, Update};
 use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
 use scenarios_sim::test_env::simulate;
 
@@ -36,13 +36,7 @@ async fn a_failover_whose_coordinator_died_gets_its_record_and_its_window() {
     let (west, east, _folders) = replicating_pair(&[]).await;
     stop([west]).await;
     // This is all that such a coordinator has stored.
-    let update = Update {
-        replication: ReplicationChange {
-            active_cluster: "east".into(),
-            ..Default::default()
-        },
-        ..Default::default()
-    };
+    let update = Update::of(Transition::activate("east"), Expected::Any);
     east.node
         .manager()
         .update(&"orders".into(), update)
