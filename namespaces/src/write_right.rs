@@ -32,6 +32,13 @@ pub struct HostView {
     pub awaits_standby: bool,
 }
 
+impl WriteRight {
+    /// Whether this cluster is active, but a handover or a rollback has paused its writes.
+    pub fn is_paused(self) -> bool {
+        matches!(self, Self::Handover | Self::PausedAfterRollback)
+    }
+}
+
 impl Namespace {
     /// Returns the right of a host in the cluster `here`.
     pub fn write_right(&self, here: &ClusterName, host: HostView) -> WriteRight {

@@ -231,7 +231,7 @@ impl RecoveryDeps {
             .into_inner();
         while let Some(message) = progress.message().await? {
             if let Some(result) = message.result {
-                return Ok(result.unknown.is_empty() && result.lacking_runs == 0);
+                return Ok(result.failure().is_none() && result.lacking_runs == 0);
             }
         }
         Ok(false)

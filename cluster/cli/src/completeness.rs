@@ -202,6 +202,7 @@ fn and_letters(letters: i64) -> String {
 
 impl From<Completeness> for Found {
     fn from(found: Completeness) -> Self {
+        let known = found.failure().is_none();
         let runs = found.differences.into_iter().map(|difference| {
             let what = match difference.kind() {
                 Kind::Missing => "is missing",
@@ -223,7 +224,7 @@ impl From<Completeness> for Found {
             }
         });
         Self {
-            known: found.unknown.is_empty(),
+            known,
             reason: grpc_error::reword(&found.unknown),
             old_copy: found.old_copy,
             checked_runs: found.checked_runs,

@@ -118,8 +118,8 @@ impl From<PreflightReport> for Preflight {
             readiness: report.readiness.map(Readiness::from),
             checks: checks.collect(),
             guarantee: (report.forecast.as_ref())
-                .map(|forecast| forecast.guarantee.clone())
-                .filter(|guarantee| !guarantee.is_empty()),
+                .and_then(|forecast| forecast.claimed_guarantee())
+                .map(|guarantee| guarantee.to_string()),
             loss_window: report.forecast.and_then(|f| f.window).map(Window::from),
         }
     }

@@ -137,7 +137,7 @@ impl Engine {
         admitted.map(Some).map_err(statuses::overloaded)
     }
 
-    /// Whether this cluster may write to the namespace.
+    /// Whether this cluster is the active one. Its writes may still be paused.
     pub fn is_active(&self, namespace: &Namespace) -> bool {
         namespace.is_active_in(&self.deps.clusters.current_name())
     }

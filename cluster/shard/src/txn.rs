@@ -8,7 +8,7 @@ use cluster_core::{
     Reply, Task, TaskKind, Transition,
 };
 use cluster_shard_state::{QueuedTask, Rescheduled, WorkflowKey};
-use namespaces::Namespace;
+use namespaces::{HostView, Namespace, WriteRight};
 use proto_ids::{FailoverVersion, RunId, Timestamp};
 use schema_store::execution::BranchRecord;
 
@@ -135,6 +135,13 @@ impl Txn {
     /// The namespace as it was when the transaction began.
     pub fn namespace(&self) -> &Arc<Namespace> {
         &self.namespace
+    }
+
+    /// The right that the namespace's row gives this cluster. A transaction that applies another
+    /// cluster's task is admitted without it, and must check it before it decides anything itself.
+    pub fn write_right(&self) -> WriteRight {
+        let here = self.shard().0.host.deps.clusters.current_name();
+        self.namespace().write_right(&here, HostView::default())
     }
 
     /// A context for one decision, with a seed of its own.

@@ -4,6 +4,10 @@
 
 use proto_messages::wire;
 
+mod decoded;
+
+pub use decoded::stated;
+
 include!(concat!(env!("OUT_DIR"), "/api.rs"));
 
 wire!(meridian::replication::v1::DeadLetter);

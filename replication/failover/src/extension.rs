@@ -384,9 +384,8 @@ impl ReplicationExtensionService for Extension {
             let (store, settings) = (&deps.verifications, &deps.settings);
             let found = check_completeness(check, store, settings, request, send).await;
             if let Some(begun) = begun {
-                let failed = Some(found.unknown.as_str()).filter(|why| !why.is_empty());
                 let after = format!("{} runs were sent again", found.sent_again);
-                audit.end(begun, failed, after).await;
+                audit.end(begun, found.failure(), after).await;
             }
         };
         self.0.tasks.spawn(TaskKind::Stream, "completeness", work);

@@ -112,7 +112,7 @@ impl Peer {
         let mut response = CompareWithPeerResponse::default();
         let (mut left, mut size) = (request.executions.as_slice(), FIRST_READ);
         let (mut page, mut page_activities) = (Vec::new(), 0);
-        while !left.is_empty() && response.peer_error.is_empty() {
+        while !left.is_empty() && proto_replication::stated(&response.peer_error).is_none() {
             let executions;
             (executions, left) = left.split_at(size.min(left.len()));
             let read = ListShardRunsRequest {

@@ -306,7 +306,7 @@ async fn deliver_own(
     if lost.is_empty() || !txn.namespace().is_active_in(&here.name) {
         return Ok(lost.is_empty());
     }
-    if txn.namespace().pause.is_on() {
+    if txn.write_right().is_paused() {
         let text = "cannot reapply events of a losing branch while the namespace is in handover";
         return Err(ApplyError::Blocked(text.to_owned()));
     }

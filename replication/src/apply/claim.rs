@@ -76,7 +76,7 @@ async fn fenced_run<'a>(
 
 async fn stage(txn: &mut Txn, run_id: &RunId, claim: Request) -> Result<(), ApplyError> {
     // The switchover would not wait for this write. The puller retries its task.
-    if txn.namespace().pause.is_on() {
+    if txn.write_right().is_paused() {
         let text = "cannot claim a run while the namespace is in handover";
         return Err(ApplyError::Blocked(text.to_owned()));
     }

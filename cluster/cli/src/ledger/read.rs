@@ -203,6 +203,7 @@ impl Coverage {
 
 impl From<LedgerCoverage> for Coverage {
     fn from(coverage: LedgerCoverage) -> Self {
+        let guarantee = coverage.claimed_guarantee().map(|claim| claim.to_string());
         Self {
             state: enum_name(coverage.state().as_str_name(), "COVERAGE_STATE_"),
             wire_state: coverage.state(),
@@ -210,7 +211,7 @@ impl From<LedgerCoverage> for Coverage {
             from: coverage.source_cluster,
             failover_time: output::moment(coverage.failover_time.as_ref()),
             accepted_by: Some(coverage.accepted_by).filter(|who| !who.is_empty()),
-            guarantee: Some(coverage.guarantee).filter(|claim| !claim.is_empty()),
+            guarantee,
             loss_window: coverage.window.map(Window::from),
         }
     }

@@ -55,7 +55,7 @@ impl Incoming {
             true => Some(Remote::unreported(here, peer.shard_count)),
             false => rows.find(|row| row.cluster == here),
         };
-        let is_database_down = !peer.database_error.is_empty();
+        let is_database_down = proto_replication::stated(&peer.database_error).is_some();
         let error = match (peer.error.as_str(), &progress) {
             _ if is_database_down => Some(format!(
                 "its database is UNAVAILABLE: {}",

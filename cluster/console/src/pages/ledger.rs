@@ -152,7 +152,7 @@ fn coverage(visit: &Visit, name: &str, coverage: &LedgerCoverage) -> Markup {
                 a href=(url::operation(name, &coverage.operation_id)) { "Forced failover" }
                 " at " (format::moment(coverage.failover_time.as_ref())) " UTC. "
                 @if tone != Tone::Good {
-                    @if !coverage.guarantee.is_empty() { "At the failover: " (coverage.guarantee) ". Otherwise: " }
+                    @if let Some(guarantee) = coverage.claimed_guarantee() { "At the failover: " (guarantee) ". Otherwise: " }
                     @match &coverage.window {
                         Some(window) => {
                             "Writes after " (format::moment(window.complete_through.as_ref())) " UTC may be missing."

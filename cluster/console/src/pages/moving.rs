@@ -92,8 +92,8 @@ pub(crate) async fn failover_page(visit: &Visit, problem: Option<Status>) -> Res
                 "A " a href=(url::moving("/switchover", &report.namespace, to)) { "switchover" }
                 " moves the namespace without loss. A forced failover leaves the newest writes behind."
             }))
-        } @else if let Some(forecast) = report.forecast.as_ref().filter(|f| !f.guarantee.is_empty()) {
-            (widgets::notice(Tone::Warn, "Replication is synchronous", html! { (forecast.guarantee) "." }))
+        } @else if let Some(guarantee) = report.forecast.as_ref().and_then(|f| f.claimed_guarantee()) {
+            (widgets::notice(Tone::Warn, "Replication is synchronous", html! { (guarantee) "." }))
         } @else {
             (widgets::notice(Tone::Bad, "A forced failover can lose or repeat recent work", html! {
                 "Stop " (from) " or take it out of your load balancer first: while it is only cut off, it "

@@ -131,7 +131,7 @@ pub(crate) fn forecast(report: &PreflightReport) -> Markup {
     };
     let runs = match forecast
         .comparison
-        .filter(|comparison| comparison.unknown.is_empty())
+        .filter(|comparison| comparison.failure().is_none())
     {
         Some(found) => (
             html! { (format::number(found.lacking_runs + found.buffered_runs)) },

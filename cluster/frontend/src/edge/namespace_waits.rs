@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_rpc::status;
-use namespaces::Namespace;
+use namespaces::{HostView, Namespace};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
@@ -56,19 +56,17 @@ impl Host {
         }
     }
 
-    /// Waits until the namespace is no longer handed over.
+    /// Waits until the namespace is no longer paused here.
     pub(super) async fn wait_for_handover(
         &self,
         namespace: &Namespace,
         until: Instant,
     ) -> Result<(), Status> {
         let mut changes = self.registry.watch();
+        let here = self.clusters.current_name();
         loop {
-            let is_in_handover = self
-                .registry
-                .by_id(&namespace.id)
-                .is_some_and(|n| n.pause.is_on());
-            if !is_in_handover {
+            let now = self.registry.by_id(&namespace.id);
+            if !now.is_some_and(|now| now.write_right(&here, HostView::default()).is_paused()) {
                 return Ok(());
             }
             match tokio::time::timeout_at(until, changes.changed()).await {

@@ -273,7 +273,7 @@ impl CoverageStore {
 fn warning(namespace: &Namespace, coverage: &LedgerCoverage) -> String {
     let (name, source) = (&namespace.name, &coverage.source_cluster);
     let problem = match coverage.state() {
-        CoverageState::SourceLost if !coverage.guarantee.is_empty() => format!(
+        CoverageState::SourceLost if coverage.claimed_guarantee().is_some() => format!(
             "no acknowledged write was lost with {source}'s database, if synchronous replication \
              was still on there"
         ),

@@ -98,7 +98,7 @@ impl Journal {
             SwitchoverResult { switched: true, .. } => Outcome::Done,
             SwitchoverResult { unknown: true, .. } => Outcome::LossUnknown,
             _ if self.has_reached(Step::Rollback) => Outcome::RolledBack,
-            _ if result.reason.is_empty() => Outcome::Ready,
+            _ if result.refusal().is_none() => Outcome::Ready,
             _ => Outcome::Refused,
         };
         Conclusion(outcome, result.reason.clone())

@@ -32,12 +32,12 @@ pub(super) fn check(
         ));
     }
     // A comparison that has a result is the better evidence.
-    if !comparison.unknown.is_empty() && !forecast.guarantee.is_empty() {
+    if comparison.failure().is_some() && forecast.claimed_guarantee().is_some() {
         return Ok(Loss::Accepted);
     }
     check_workflows(request, forecast, comparison)?;
     check_window(request, forecast)?;
-    let is_bounded = comparison.unknown.is_empty() || request.accept_loss_window.is_some();
+    let is_bounded = comparison.failure().is_none() || request.accept_loss_window.is_some();
     Ok(match is_bounded || request.accept_unknown {
         true => Loss::Accepted,
         false => Loss::Unbounded,
@@ -52,7 +52,7 @@ fn check_workflows(
     let (Some(limit), target) = (request.accept_loss, &request.target_cluster) else {
         return Ok(());
     };
-    let is_known = comparison.unknown.is_empty();
+    let is_known = comparison.failure().is_none();
     let affected = |found: &Completeness| found.lacking_runs.saturating_add(found.buffered_runs);
     let mut lost = affected(comparison);
     if !is_known {

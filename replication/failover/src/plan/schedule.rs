@@ -19,8 +19,7 @@ pub(super) fn record(plan: &mut Plan, index: usize, before: &PlanStep, after: &P
     // The source cannot make the target take over, so further moves could leave more namespaces
     // without an active cluster.
     let is_evacuation = plan.coordinator == after.source_cluster && plan.undoes.is_empty();
-    let is_unconfirmed = !after.operation_id.is_empty() && !after.detail.is_empty();
-    if is_evacuation && is_unconfirmed && plan.state() == PlanState::Running {
+    if is_evacuation && after.is_unconfirmed() && plan.state() == PlanState::Running {
         plan.set_state(PlanState::Paused);
         plan.detail = format!("the move of {} is unconfirmed", after.namespace);
     }

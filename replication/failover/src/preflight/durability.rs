@@ -98,7 +98,8 @@ impl Standby<'_> {
 /// With automatic failover, the active cluster can continue alone without the target's knowledge.
 /// The target then claims no guarantee, and its pass stands only if the active cluster agrees.
 pub(super) fn with_active_cluster(check: CheckResult, evidence: &Evidence) -> CheckResult {
-    let has_guarantee = (evidence.target.facts.as_ref()).is_ok_and(|f| !f.guarantee.is_empty());
+    let has_guarantee =
+        (evidence.target.facts.as_ref()).is_ok_and(|f| f.claimed_guarantee().is_some());
     if check.name != DURABILITY || check.status() != CheckStatus::Pass {
         return check;
     }

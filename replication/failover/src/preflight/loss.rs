@@ -43,12 +43,9 @@ pub(super) async fn measure(
     };
     let (comparison, unreplicated) = tokio::join!(comparison, unreplicated);
     let mut comparison = comparison.unwrap_or_else(|error| unknown(error.message()));
-    if !comparison.unknown.is_empty() {
+    if let Some(cause) = comparison.failure() {
         if !comparison.old_copy {
-            comparison.unknown = format!(
-                "cannot compare {source} with {target}: {}",
-                comparison.unknown
-            );
+            comparison.unknown = format!("cannot compare {source} with {target}: {cause}");
         }
         evidence.forecast.other_replicas = other_replicas(context, evidence, thirds.await).await;
         if let Some(known) = context.remotes().clusters().get(source) {
@@ -73,7 +70,7 @@ pub(super) async fn measure(
         .any(|facts| facts.is_in_handover && facts.recovery.is_some());
     if let Some(comparison) = &mut evidence.forecast.comparison
         && is_restored
-        && comparison.unknown.is_empty()
+        && comparison.failure().is_none()
     {
         comparison.unknown = format!(
             "the database of {source} went back in time, and may have forgotten writes that {target} never received"

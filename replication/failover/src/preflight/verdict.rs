@@ -20,8 +20,9 @@ type Reason = (String, String);
 
 pub(super) fn of(evidence: &Evidence, checks: &[CheckResult], is_strict: bool) -> Readiness {
     let (state, (mut cause, remedy)) = main_reason(evidence, checks);
-    let guarantee = &evidence.forecast.guarantee;
-    if state == ReadinessState::ActiveDown && !guarantee.is_empty() {
+    if state == ReadinessState::ActiveDown
+        && let Some(guarantee) = evidence.forecast.claimed_guarantee()
+    {
         cause = format!("{cause}; {guarantee}");
     }
     Readiness {
@@ -147,7 +148,8 @@ fn any_failure(report: &ServingReport) -> Option<&ServiceReport> {
 }
 
 fn archival(side: &Side) -> Option<Reason> {
-    let (name, cause) = (&side.name, &side.facts.as_ref().ok()?.archival_failure);
+    let name = &side.name;
+    let cause = proto_replication::stated(&side.facts.as_ref().ok()?.archival_failure)?;
     let remedy = format!("Restore the access of {name} to the archive");
-    (!cause.is_empty()).then(|| (format!("in {name}, {cause}"), remedy))
+    Some((format!("in {name}, {cause}"), remedy))
 }

@@ -100,7 +100,7 @@ impl Check {
         &self,
         response: CompareWithPeerResponse,
     ) -> Result<Vec<ComparedRun>, ComparisonError> {
-        if !response.peer_error.is_empty() {
+        if proto_replication::stated(&response.peer_error).is_some() {
             return Err(ComparisonError::Unknown(response.peer_error));
         }
         if !self.basis.accept(&response.instances) {

@@ -7,7 +7,7 @@ use proto_replication::meridian::replication::v1::{
 
 /// Whether nothing is lacking, as far as is known, once buffered events have their place in history.
 pub fn is_complete(found: &Completeness) -> bool {
-    found.unknown.is_empty() && found.lacking_runs == 0 && found.dead_letters == 0
+    found.failure().is_none() && found.lacking_runs == 0 && found.dead_letters == 0
 }
 
 /// How many of them are closed.

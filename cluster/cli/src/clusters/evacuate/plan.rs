@@ -200,8 +200,8 @@ async fn follow(
 /// has that outcome. If the step failed before its first operation, a dry run has it.
 async fn result(server: &Server, args: &EvacuateArgs, plan: &Plan, step: &PlanStep) -> StepResult {
     let outcome = match step.state() {
-        PlanStepState::Moved if step.detail.is_empty() => StepOutcome::Moved,
-        PlanStepState::Moved => StepOutcome::Unconfirmed,
+        PlanStepState::Moved if step.is_unconfirmed() => StepOutcome::Unconfirmed,
+        PlanStepState::Moved => StepOutcome::Moved,
         PlanStepState::Failed if step.attempts != 0 => match operation(server, plan, step).await {
             Some(operation) => return StepResult::of_operation(step, operation),
             None => StepOutcome::Interrupted,

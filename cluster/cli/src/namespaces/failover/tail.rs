@@ -35,7 +35,7 @@ pub(super) struct TailRun {
 
 impl From<&LossForecast> for Tail {
     fn from(forecast: &LossForecast) -> Self {
-        let known = forecast.unreplicated_error.is_empty();
+        let known = forecast.listing_failure().is_none();
         Self {
             known,
             reason: forecast.unreplicated_error.clone(),

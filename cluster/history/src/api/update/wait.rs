@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use namespaces::{HostView, WriteRight};
 use proto_ids::{RunId, RunKey};
 use proto_messages::temporal::api::{
     enums::v1::UpdateWorkflowExecutionLifecycleStage as Stage,
@@ -125,7 +126,8 @@ fn answered(end: MessageEnd) -> Result<Waited, Status> {
 /// Sends callers away, to come again, from a namespace that is on its way to another cluster or has got there.
 async fn check_namespace(engine: &Engine, key: &RunKey) -> Result<(), Status> {
     let namespace = engine.namespace(&key.namespace_id).await?;
-    if namespace.pause.is_on() || !engine.is_active(&namespace) {
+    let here = engine.deps.clusters.current_name();
+    if namespace.write_right(&here, HostView::default()) != WriteRight::Granted {
         return Err(status::namespace_unavailable(namespace.name.as_str()));
     }
     Ok(())

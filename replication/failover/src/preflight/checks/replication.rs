@@ -194,7 +194,7 @@ pub(super) fn runs(evidence: &Evidence) -> Result<Finding, Finding> {
     let Some(found) = &evidence.forecast.comparison else {
         return Err(Finding::unknown("not compared", "Run `meridian preflight`"));
     };
-    if !found.unknown.is_empty() {
+    if found.failure().is_some() {
         let mut sides = [&evidence.source, &evidence.target].into_iter();
         return Err(match sides.find(|side| side.probe.is_err()) {
             Some(side) => side.unknown(&found.unknown),
