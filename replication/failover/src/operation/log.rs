@@ -102,6 +102,27 @@ impl OperationLog {
         self.finish(&journal, &before.clusters, conclusion).await;
     }
 
+    /// Records a move that was refused before an operation began. `dry_run` has the checks.
+    pub(crate) async fn record_refusal(
+        &self,
+        actor: &Actor,
+        namespace: &Namespace,
+        request: StartOperationRequest,
+        dry_run: Option<Operation>,
+        cause: String,
+    ) {
+        let journal = self.journal(actor, namespace, request);
+        let mut outcome = Outcome::Refused;
+        if let Some(dry_run) = dry_run {
+            if dry_run.outcome() == Outcome::LossUnknown {
+                outcome = Outcome::LossUnknown;
+            }
+            journal.edit(|operation| operation.preflight = dry_run.preflight);
+        }
+        self.finish(&journal, &namespace.clusters, Conclusion(outcome, cause))
+            .await;
+    }
+
     /// Creates an operation in memory.
     pub(crate) fn journal(
         &self,

@@ -39,6 +39,8 @@ pub(super) struct StepRunner {
     may_start: bool,
     is_undo: bool,
     step: PlanStep,
+    /// The last dry run, which explains a step that fails before its first operation.
+    dry_run: Option<Operation>,
 }
 
 /// The result of one attempt.
@@ -74,6 +76,7 @@ impl StepRunner {
             is_undo: !plan.undoes.is_empty(),
             may_start: plan.state() == PlanState::Running,
             step,
+            dry_run: None,
         }
     }
 
@@ -103,6 +106,9 @@ impl StepRunner {
                 None => break (PlanStepState::Failed, cause),
             }
         };
+        if state == PlanStepState::Failed && self.step.attempts == 0 {
+            self.record_refusal(detail.clone()).await;
+        }
         detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
         PlanStep {
             state: state.into(),
@@ -141,11 +147,32 @@ impl StepRunner {
         };
         if !is_move {
             request.dry_run = true;
-            return Ok(gate(&coordinator::start(context, request).await?));
+            let dry_run = coordinator::start(context, request).await?;
+            return Ok(gate(self.dry_run.insert(dry_run)));
         }
         request.idempotency_key = key;
         let operation = coordinator::start(context, request).await?;
         self.follow(&operation.id).await
+    }
+
+    /// Gives a step that started no operation a record for `failover show`. The step's own
+    /// `operation_id` stays empty, because it names only operations that may have taken effect.
+    async fn record_refusal(&mut self, cause: String) {
+        let Ok(namespace) = self.namespace().await else {
+            return;
+        };
+        let dry_run = self.dry_run.take();
+        let checked = dry_run.as_ref().and_then(|checked| checked.request.clone());
+        // `cluster evacuate` finds the record by the plan's id. A resumed plan can be refused again.
+        let unique = self.deps.cluster().env.random.uuid();
+        let request = StartOperationRequest {
+            dry_run: false,
+            idempotency_key: format!("plan/{}/refusal/{unique}", self.plan_id),
+            ..checked.unwrap_or_else(|| self.switchover())
+        };
+        let log = &self.deps.services().operations;
+        log.record_refusal(&self.actor, &namespace, request, dry_run, cause)
+            .await;
     }
 
     async fn namespace(&self) -> Result<Arc<Namespace>, FailoverError> {
@@ -186,9 +213,9 @@ impl StepRunner {
         Some(Attempt::Ended(state, detail))
     }
 
-    fn request(&self, source: &Source) -> Result<StartOperationRequest, String> {
+    fn switchover(&self) -> StartOperationRequest {
         let (step, options) = (&self.step, &self.options);
-        let switchover = StartOperationRequest {
+        StartOperationRequest {
             namespace: step.namespace.clone(),
             target_cluster: step.target_cluster.clone(),
             kind: OperationKind::Switchover.into(),
@@ -198,14 +225,18 @@ impl StepRunner {
             max_pause: options.max_pause,
             accept_unknown: options.accept_unknown,
             ..Default::default()
-        };
+        }
+    }
+
+    fn request(&self, source: &Source) -> Result<StartOperationRequest, String> {
+        let (step, options) = (&self.step, &self.options);
         match source {
-            Source::Up => Ok(switchover),
+            Source::Up => Ok(self.switchover()),
             Source::Down(_) if options.force_if_down => Ok(StartOperationRequest {
                 kind: OperationKind::Forced.into(),
                 accept_loss_window: options.accept_loss_window,
                 accept_partial: options.accept_partial,
-                ..switchover
+                ..self.switchover()
             }),
             Source::Down(_) => Err(format!(
                 "{} does not respond, or cannot read its database. Resume the plan when it is back, or create a plan with --force-if-down",

@@ -211,10 +211,14 @@ async fn result(server: &Server, args: &EvacuateArgs, plan: &Plan, step: &PlanSt
                 dry_run: true,
                 ..args.switchover()
             };
-            match step::run(server, &dry_run, step).await {
-                result if result.outcome == StepOutcome::Ready => StepOutcome::Refused,
-                result => return result,
+            let mut result = step::run(server, &dry_run, step).await;
+            if result.outcome == StepOutcome::Ready {
+                let detail = grpc_error::reword(&step.detail);
+                result = StepResult::new(step, StepOutcome::Refused, detail);
             }
+            // A server before 0.6.0 stores no record of such a refusal.
+            result.operation_id = operation(server, plan, step).await.map(|found| found.id);
+            return result;
         }
         _ => StepOutcome::Refused,
     };

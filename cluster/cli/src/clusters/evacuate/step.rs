@@ -36,7 +36,7 @@ pub(super) struct StepResult {
     /// `None` if writes are not known to have been paused.
     pub pause_ms: Option<u64>,
     /// `None` for a dry run, and if no operation was stored.
-    operation_id: Option<String>,
+    pub operation_id: Option<String>,
 }
 
 impl StepOutcome {

@@ -112,6 +112,14 @@ async fn plan_of(cluster: &Cluster, verb: &str, evacuation: &Value) -> Value {
     serde_json::from_str(lines.last().unwrap()).unwrap()
 }
 
+async fn assert_refusal_is_stored(cluster: &Cluster, evacuation: &Value) {
+    let id = evacuation["namespaces"][0]["operation_id"].as_str();
+    let line = format!("failover show {} --namespace ns-00", id.expect("an id"));
+    let (_, lines) = printed(cluster, &line).await;
+    let shown: Value = serde_json::from_str(lines.last().unwrap()).unwrap();
+    assert_eq!(shown["outcome"], "refused", "{shown:#}");
+}
+
 fn outcomes(evacuation: &Value) -> Vec<&str> {
     let steps = evacuation["namespaces"].as_array().unwrap().iter();
     steps
@@ -228,6 +236,7 @@ async fn an_evacuation_distinguishes_a_refusal_from_an_unreachable_source() {
     let (west, east, _) = pair(1).await;
     let (code, ended, _) = evacuate(&west, "--to east --max-pause 1ms").await;
     assert_eq!((code, outcomes(&ended)), (1, vec!["refused"]), "{ended:#}");
+    assert_refusal_is_stored(&west, &ended).await;
     let (code, ended, progress) = evacuate(&west, "--to east --max-pause 99s").await;
     assert_eq!((code, outcomes(&ended)), (1, vec!["refused"]), "{ended:#}");
     assert!(
@@ -237,6 +246,7 @@ async fn an_evacuation_distinguishes_a_refusal_from_an_unreachable_source() {
     stop([west]).await;
     let (code, ended, _) = evacuate(&east, "--from west --to east").await;
     assert_eq!((code, outcomes(&ended)), (4, vec!["interrupted"]));
+    assert_refusal_is_stored(&east, &ended).await;
     assert_eq!(plan_of(&east, "status", &ended).await["state"], "aborted");
     stop([east]).await;
 }
