@@ -22,7 +22,7 @@ pub struct ArchivalConfig {
     pub visibility: ArchiveConfig,
 }
 
-/// One kind of archive.
+/// One kind of archive. Build it with [`Self::new`], which keeps compiling when a field is added.
 #[derive(Clone, Debug, Default)]
 pub struct ArchiveConfig {
     /// Whether runs are archived.
@@ -37,6 +37,19 @@ pub struct ArchiveConfig {
     pub allowed_roots: Vec<String>,
     /// The storage.
     pub providers: ArchiveProviders,
+}
+
+impl ArchiveConfig {
+    /// An archive that is written and read, for the namespaces that enable archival.
+    pub fn new(default_uri: impl Into<String>, providers: ArchiveProviders) -> Self {
+        Self {
+            is_enabled: true,
+            is_readable: true,
+            default_uri: default_uri.into(),
+            providers,
+            ..Self::default()
+        }
+    }
 }
 
 /// Removes both sections from the tree. Returns their content and their keys without effect.
@@ -127,6 +140,20 @@ mod tests {
     fn sections_that_enable_nothing_accept_anything() {
         let config = load("archival: 7\nnamespaceDefaults: [x]");
         assert!(config.notices[0].ends_with("archival, namespaceDefaults"));
+    }
+
+    #[test]
+    fn a_program_builds_the_archive_that_a_file_describes() {
+        let file = load(
+            "archival: { history: { state: enabled, enableRead: true, provider: { filestore: {} } } }\n\
+             namespaceDefaults: { archival: { history: { URI: 'file:///runs' } } }",
+        );
+        let providers = crate::ArchiveProviders {
+            filestore: Some(crate::Filestore::default()),
+            ..Default::default()
+        };
+        let built = crate::ArchiveConfig::new("file:///runs", providers);
+        assert_eq!(format!("{built:?}"), format!("{:?}", file.archival.history));
     }
 
     #[test]

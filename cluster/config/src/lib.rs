@@ -36,7 +36,10 @@ pub use datastore::{CassandraConfig, CassandraTls, DatastoreConfig};
 pub use dynamic::{DynamicEntry, dynamic_entries};
 pub use elasticsearch::{AwsKey, AwsSigning, ElasticsearchConfig};
 pub use encoding::read_text;
-pub use file::{ConfigFile, DcRedirectionPolicyName};
+pub use file::{
+    ConfigFile, DcRedirectionPolicyName,
+    archival::{ArchiveProviders, Filestore, GStorage, S3Store},
+};
 pub use image::ImageInputs;
 pub use nearest::distance;
 pub use node::{

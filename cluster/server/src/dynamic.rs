@@ -27,6 +27,15 @@ const UNSUPPORTED_CONSTRAINTS: [&str; 5] = [
     "shardid",
 ];
 
+/// Temporal's settings that Meridian 0.4.0 ignored. A file that was valid then must stay valid, so
+/// an invalid value of one of these skips its entry instead of failing the file.
+const ONCE_IGNORED: [&str; 4] = [
+    "activity.enableCallbacks",
+    "history.archivalProcessorSchedulerWorkerCount",
+    "matching.wv.VersionDrainageStatusRefreshInterval",
+    "worker.historyScannerEnabled",
+];
+
 /// The content of a file.
 #[derive(Debug, Default)]
 struct Read {
@@ -194,7 +203,13 @@ fn parse(text: &str) -> anyhow::Result<Read> {
         };
         let place = format!("line {}: {}", entry.line, entry.key);
         let mut warn = |text: &str| found.warnings.push(format!("{place}: {text}"));
-        let scoped = scoped(*setting, entry, &mut warn).with_context(|| place.clone())?;
+        let scoped = match scoped(*setting, entry, &mut warn) {
+            Err(error) if ONCE_IGNORED.contains(&setting.name()) => {
+                warn(&format!("the entry is skipped: {error}"));
+                None
+            }
+            scoped => scoped.with_context(|| place.clone())?,
+        };
         if let Some(scoped) = scoped {
             let values = found.values.entry(setting.name().to_owned());
             values.or_default().push(scoped);
@@ -281,6 +296,15 @@ mod input_tests;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_invalid_value_that_an_earlier_release_ignored_is_only_reported() {
+        for name in ONCE_IGNORED {
+            let found = parse(&format!("{name}: [{{ value: [yes] }}]")).unwrap();
+            assert!(found.values.is_empty(), "{name}");
+            assert!(found.warnings[0].contains("skipped"), "{name}");
+        }
+    }
 
     #[test]
     fn a_value_of_the_wrong_type_is_an_error_that_says_what_is_right() {

@@ -31,6 +31,7 @@ pub struct Archive {
 /// Storage by URI scheme.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct ArchiveProviders {
     /// Allows `file://` URIs.
     pub filestore: Option<Filestore>,
@@ -45,6 +46,7 @@ pub struct ArchiveProviders {
 /// Local or mounted directories.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Filestore {
     /// Octal permissions of files. Default: `0640`.
     pub file_mode: Option<String>,
@@ -55,6 +57,7 @@ pub struct Filestore {
 /// S3 or a compatible server.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct S3Store {
     /// The buckets' region. Required.
     pub region: String,
@@ -69,6 +72,7 @@ pub struct S3Store {
 /// Google Cloud Storage.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct GStorage {
     /// Key file of a service account. Default: the application default credentials.
     pub credentials_path: Option<String>,

@@ -45,6 +45,17 @@ pub fn add_items(source: &Path, surface: &mut Surface) {
     }
 }
 
+/// Returns the keys of the configuration types that a new member would break.
+pub fn exhaustive_config_types(source: &Path) -> Vec<String> {
+    let config = source.join("cluster/config/src");
+    let names = add_exports(&config, "config::", &mut Surface::default());
+    let items = definitions(&config, "config::", &names).into_iter();
+    items
+        .filter(|(_, item)| exhaustive_members(item).is_some())
+        .map(|(key, _)| key)
+        .collect()
+}
+
 /// Adds the names that the crate's root exports, and returns them.
 fn add_exports(folder: &Path, prefix: &str, surface: &mut Surface) -> BTreeSet<String> {
     let root = std::fs::read_to_string(folder.join("lib.rs")).expect("read lib.rs");

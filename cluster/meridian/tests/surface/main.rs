@@ -78,6 +78,15 @@ fn metrics_of_release_0_1_0_report_the_workload() {
 }
 
 #[test]
+fn new_configuration_types_can_gain_a_member() {
+    let released = include_str!("released/0.5.0.txt");
+    let mut types = library::exhaustive_config_types(&repository());
+    assert!(types.iter().any(|key| key == "rust config::NodeConfig"));
+    types.retain(|key| !released.lines().any(|line| line == key));
+    assert!(types.is_empty(), "mark as #[non_exhaustive]: {types:?}");
+}
+
+#[test]
 fn the_cli_reference_is_current() {
     page::assert_reference("cli.md", &cli::page(&COMMANDS));
 }

@@ -27,7 +27,8 @@ frontend.namespaceRPS:
   value like 0, so does Meridian. A rate limit of 0 means no limit, whereas Temporal then rejects every call.
 - Keys are case-insensitive. An unknown key is logged and ignored.
 - A value of the wrong type or outside its range invalidates the whole file. The server then refuses to start or, if it
-  is running, keeps the previous values.
+  is running, keeps the previous values. For the Temporal settings that 0.4.0 ignored, such as
+  `activity.enableCallbacks`, the entry is skipped with a warning instead.
 - Durations are written like `500ms`, `1m30s` or `3d`. A bare number means seconds.
 
 ";
