@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use namespaces::Namespace;
 use prost::Message;
 use proto_ids::{
     FailoverVersion, NamespaceId, RunId, RunKey, ShardId,
@@ -78,41 +77,64 @@ async fn read_all(
 impl Shard {
     /// [`Self::delete_run`] for a run that has to go in all clusters: it leaves a tombstone first.
     pub async fn delete_run_for_good(&self, key: &RunKey) -> Result<(), ShardError> {
-        let deps = &self.0.host.deps;
-        let namespace = deps.registry.by_id(&key.namespace_id);
-        match self.read(key, |_| ()).await {
-            Ok(()) => {}
-            Err(ReadError::NotFound) if mutant::is(Mutant::EarlyDeletionForgotten) => return Ok(()),
-            Err(ReadError::NotFound) => {
-                // The run may yet arrive: in a backfill, or on the stream of a third cluster.
-                let may_arrive = |n: &&Namespace| n.is_partial() || 2 < n.clusters.len();
-                let Some(namespace) = namespace.as_deref().filter(may_arrive) else {
-                    return Ok(());
-                };
-                // Repairs repeat deletions, whose copies would push other tombstones out.
-                if Some(namespace.failover_version) <= self.deleted_under(&key.run_id).await? {
+        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
+        let namespace = namespace.filter(|namespace| namespace.is_global);
+        let version = namespace.map(|namespace| namespace.failover_version);
+        match (self.read(key, |_| ()).await, version) {
+            (Ok(()), None) => {}
+            (Ok(()), Some(version)) => self.store_tombstone(key, version).await?,
+            (Err(ReadError::NotFound), None) => return Ok(()),
+            (Err(ReadError::NotFound), Some(version)) => {
+                if !self.remember_early_deletion(key, version).await? {
                     return Ok(());
                 }
             }
-            Err(ReadError::Shard(error)) => return Err(error),
-        }
-        if let Some(namespace) = namespace.filter(|namespace| namespace.is_global) {
-            let tombstone = Tombstone {
-                namespace_id: key.namespace_id.to_string(),
-                workflow_id: key.workflow_id.to_string(),
-                run_id: key.run_id.to_string(),
-                version: namespace.failover_version.get(),
-            };
-            let (name, data) = (
-                queue_name(self.id()),
-                Bytes::from(tombstone.encode_to_vec()),
-            );
-            let id = deps.store.queue.queue_enqueue(&name, data).await?;
-            if id > KEPT && id % TRIM_EVERY == 0 {
-                deps.store.queue.queue_delete(&name, 0, id - KEPT).await?;
-            }
+            (Err(ReadError::Shard(error)), _) => return Err(error),
         }
         self.delete_run(key).await
+    }
+
+    /// Stores a tombstone for a run that is missing but may yet arrive: in a backfill, or on the
+    /// stream of a third cluster. It rejects that run's late events up to `version`.
+    ///
+    /// Returns whether it stored one. The run may then have arrived just before it.
+    pub async fn remember_early_deletion(
+        &self,
+        key: &RunKey,
+        version: FailoverVersion,
+    ) -> Result<bool, ShardError> {
+        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
+        let may_arrive = namespace.is_some_and(|n| n.is_partial() || 2 < n.clusters.len());
+        if !may_arrive || mutant::is(Mutant::EarlyDeletionForgotten) {
+            return Ok(false);
+        }
+        // Repairs repeat deletions, whose copies would push other tombstones out.
+        if Some(version) <= self.deleted_under(&key.run_id).await? {
+            return Ok(false);
+        }
+        self.store_tombstone(key, version).await?;
+        Ok(true)
+    }
+
+    async fn store_tombstone(
+        &self,
+        key: &RunKey,
+        version: FailoverVersion,
+    ) -> Result<(), ShardError> {
+        let tombstone = Tombstone {
+            namespace_id: key.namespace_id.to_string(),
+            workflow_id: key.workflow_id.to_string(),
+            run_id: key.run_id.to_string(),
+            version: version.get(),
+        };
+        let queues = &self.0.host.deps.store.queue;
+        let name = queue_name(self.id());
+        let data = Bytes::from(tombstone.encode_to_vec());
+        let id = queues.queue_enqueue(&name, data).await?;
+        if id > KEPT && id % TRIM_EVERY == 0 {
+            queues.queue_delete(&name, 0, id - KEPT).await?;
+        }
+        Ok(())
     }
 
     /// The failover version under which a run was deleted for good, if it is among the last ones. Asks the store each time.
@@ -149,7 +171,9 @@ impl Shard {
         repeated.buffer_unordered(AT_ONCE).try_collect().await
     }
 
-    async fn repeat_deletion(
+    /// Sends the deletion of one run again, which this cluster applied under `version`. Does nothing
+    /// if the run exists here again.
+    pub async fn repeat_deletion(
         &self,
         key: RunKey,
         version: FailoverVersion,

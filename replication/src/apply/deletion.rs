@@ -55,11 +55,7 @@ impl Applier {
             .namespace
             .is_active_in(&self.deps().clusters.current_name())
         {
-            let take_over = async |txn: &mut Txn| take_over_deletion(txn, key).await;
-            let taken = at
-                .shard
-                .replicate(&key.namespace_id, &key.workflow_id, take_over);
-            return taken.await.map_err(|error| status::txn(error, key));
+            return Box::pin(decide_deletion(at, key, version)).await;
         }
         let is_from_standby = !at.namespace.is_active_in(&at.source);
         // Even if the source is active again, this cluster may have been active in between, and have
@@ -103,16 +99,16 @@ impl Applier {
         match described {
             Ok(None) => {}
             Ok(Some(_)) => return Ok(()),
-            Err(error) if is_passing(&error) => {
+            Err(error) if is_passing(&error) && self.deps().clusters.get(active).is_some() => {
                 return Err(Status::unavailable(format!(
                     "cannot ask the active cluster {active} whether it keeps the deleted run {key}: {}",
                     error.message()
                 )));
             }
-            // A retry would be refused too, and the deletion would never be applied here.
+            // A retry would fail too, and the deletion would never be applied here.
             Err(error) => {
                 tracing::warn!(run = %key, remote_cluster = %active, %error,
-                    "the active cluster refuses to describe a deleted run; a third cluster may keep the run");
+                    "the active cluster is not registered, or refuses to describe a deleted run; a third cluster may keep the run");
                 return Ok(());
             }
         }
@@ -177,6 +173,26 @@ impl Applier {
         });
         remotes.admin(cluster)?.add_tasks(resend).await.map(drop)
     }
+}
+
+/// Decides on another cluster's deletion in the active cluster.
+async fn decide_deletion(
+    at: &ApplyTarget,
+    key: &RunKey,
+    version: FailoverVersion,
+) -> Result<Outcome, Status> {
+    if matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound)) {
+        // The other clusters may all delete the run before its writer's events arrive here. The
+        // tombstone has the deletion's version, so that a later version can still continue the run.
+        // It comes first, so that the transaction below finds a run that arrives in between.
+        let remembered = at.shard.remember_early_deletion(key, version).await;
+        remembered.map_err(status::shard)?;
+    }
+    let take_over = async |txn: &mut Txn| take_over_deletion(txn, key).await;
+    let taken = at
+        .shard
+        .replicate(&key.namespace_id, &key.workflow_id, take_over);
+    taken.await.map_err(|error| status::txn(error, key))
 }
 
 /// Makes the deletion this cluster's own, which notifies the run's parent first, or resends the run.

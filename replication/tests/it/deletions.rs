@@ -8,6 +8,7 @@ use crate::{
     forms::Stream,
     losing_side::deliver,
     reapplying::RUN,
+    scrub::{self, compare, list},
     world::{NAMESPACE, World, key, namespace},
 };
 
@@ -111,5 +112,60 @@ async fn only_their_writer_gets_the_events_of_a_deleted_run_listed() {
         let ledger = LedgerStore::new(east.rows.store().record);
         let entries = ledger.list_workflow(&NAMESPACE.into(), "wf").await.unwrap();
         assert_eq!(!entries.is_empty(), is_listed, "{entries:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_deletion_that_overtakes_its_run_also_holds_in_the_active_cluster() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    let start = Stream::all(west, east).await.pop().unwrap();
+    let shard = west.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    shard.repeat_deletions(None).await.unwrap();
+    let deletion = Stream::all(west, east).await.pop().unwrap();
+
+    let mut of_three = namespace("east", 2);
+    of_three.clusters.push("north".into());
+    west.registry.set(vec![of_three.clone()]);
+    east.registry.set(vec![of_three]);
+    for task in [deletion, start] {
+        let request = ApplyRequest {
+            shard_id: 1,
+            source_cluster: "west".into(),
+            task: Some(task),
+            ..Default::default()
+        };
+        east.client.apply(request).await.unwrap();
+    }
+    assert!(east.read("wf", RUN, |_| ()).await.is_none());
+}
+
+#[tokio::test]
+async fn the_active_cluster_repeats_the_deletion_of_a_run_that_a_comparison_shows() {
+    for (is_continued, is_repeated) in [(false, true), (true, false)] {
+        let world = World::new(1, 1).await;
+        let (west, east) = (&world.west, &world.east);
+        west.start("wf", scrub::RUN).await;
+        deliver(west, east).await;
+        // East applied a deletion that west forgot when its database was restored.
+        let shard = east.shard("wf").await;
+        shard
+            .delete_run_for_good(&key("wf", scrub::RUN))
+            .await
+            .unwrap();
+        if is_continued {
+            world.fail_over("west", 11);
+            west.signal("wf", scrub::RUN, "later").await;
+        }
+        world.fail_over("east", 12);
+
+        assert!(compare(east, list(west, false).await).await.is_some());
+
+        let tasks = Stream::all(east, west).await;
+        let mut types = tasks.iter().map(|task| task.task_type());
+        let has_deletion = types.any(|it| it == ReplicationTaskType::DeleteExecutionTask);
+        assert_eq!(has_deletion, is_repeated);
     }
 }

@@ -25,7 +25,7 @@ use crate::{
     world::{Cluster, NAMESPACE, World, key, until},
 };
 
-const RUN: &str = "6a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
+pub const RUN: &str = "6a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
 const OTHER: &str = "7a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e002";
 const DAMAGE: [RowDamage; 3] = [RowDamage::Flip, RowDamage::Drop, RowDamage::Duplicate];
 
@@ -75,7 +75,7 @@ async fn has_visibility(cluster: &Cluster) -> bool {
     has_all
 }
 
-async fn list(cluster: &Cluster, scrub: bool) -> RunStanding {
+pub async fn list(cluster: &Cluster, scrub: bool) -> RunStanding {
     let request = ListShardRunsRequest {
         shard_id: 1,
         namespace_id: NAMESPACE.to_owned(),
@@ -95,7 +95,7 @@ async fn list(cluster: &Cluster, scrub: bool) -> RunStanding {
         .remove(0)
 }
 
-async fn compare(cluster: &Cluster, theirs: RunStanding) -> Option<Kind> {
+pub async fn compare(cluster: &Cluster, theirs: RunStanding) -> Option<Kind> {
     let request = CompareShardRunsRequest {
         spans_shards: false,
         shard_id: 1,

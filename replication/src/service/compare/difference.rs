@@ -129,7 +129,11 @@ impl Comparison<'_> {
             Err(ReadError::NotFound) if self.theirs.gone && self.has_tombstone().await? => {
                 Some((Kind::Missing, 1, wire::DELETED_DETAIL.to_owned()))
             }
-            Err(ReadError::NotFound) => Some((Kind::Missing, 1, String::new())),
+            Err(ReadError::NotFound) => {
+                let repeated = Box::pin(self.repeat_deletion()).await;
+                repeated.map_err(status::shard)?;
+                Some((Kind::Missing, 1, String::new()))
+            }
             Err(ReadError::Shard(ShardError::Corrupt(damage))) => Some((Kind::Damaged, 1, damage)),
             Err(ReadError::Shard(error)) => return Err(status::shard(error)),
         };
@@ -142,6 +146,24 @@ impl Comparison<'_> {
                 detail,
             }),
         )
+    }
+
+    /// Sends the run's deletion again if this cluster is active and has deleted all that the other
+    /// cluster has of it. That cluster missed the deletion, or forgot it in a restore, and only its
+    /// comparison shows that: this cluster's own comparisons start from the runs that it has.
+    async fn repeat_deletion(&self) -> Result<(), ShardError> {
+        let Some(last) = self.their_items.last() else {
+            return Ok(());
+        };
+        if self.shard.is_held(&self.key.namespace_id) {
+            return Ok(());
+        }
+        match self.shard.deleted_under(&self.key.run_id).await? {
+            Some(version) if last.version <= version => {
+                self.shard.repeat_deletion(self.key.clone(), version).await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Ignores a tombstone from before the last failover, after which the run may have been resent.
