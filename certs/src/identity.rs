@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc, time::SystemTime};
 use rustls::{
     ClientConfig, InconsistentKeys, RootCertStore, ServerConfig,
     client::{Resumption, WebPkiServerVerifier},
-    server::{NoServerSessionStorage, WebPkiClientVerifier},
+    server::NoServerSessionStorage,
     sign::{CertifiedKey, SingleCertAndKey},
 };
 use rustls_pki_types::{
@@ -35,7 +35,7 @@ pub(crate) struct Content {
 pub(crate) struct Material {
     roots: Option<Arc<RootCertStore>>,
     identity: Option<Arc<CertifiedKey>>,
-    trust: Trust,
+    pub(crate) trust: Trust,
     pub(crate) expiries: Vec<Expiry>,
     /// The CAs that are not trusted because they are outside their validity period.
     pub(crate) ignored: Vec<CertError>,
@@ -152,16 +152,9 @@ impl Material {
         let builder = match (source.client_auth, &self.roots, source.trust.first()) {
             (ClientAuth::None, ..) => builder.with_no_client_auth(),
             (ClientAuth::Required, Some(roots), Some(file)) => {
-                let verifier =
-                    WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
-                        .with_crls(self.trust.revoked.iter().cloned())
-                        .allow_unknown_revocation_status()
-                        .build()
-                        .map_err(|e| unusable(file, e.into()))?;
-                builder.with_client_cert_verifier(Arc::new(Verifier {
-                    webpki: verifier,
-                    trust: self.trust.clone(),
-                }))
+                let verifier = self.trust.clone().client_verifier(roots.clone());
+                let verifier = verifier.map_err(|e| unusable(file, e.into()))?;
+                builder.with_client_cert_verifier(Arc::new(verifier))
             }
             (ClientAuth::Required, ..) => {
                 let problem = "client certificates are required, but no client CA is configured";

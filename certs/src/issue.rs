@@ -22,7 +22,7 @@ use rustls::{
 use rustls_pki_types::{ServerName, UnixTime};
 
 use crate::{
-    CertError,
+    CertError, Issuers,
     expiry::since_epoch,
     identity::{Content, Material, add_roots, parse_certificates},
     provider,
@@ -46,6 +46,15 @@ pub struct Leaf {
     hosts: Vec<String>,
     valid: Option<(SystemTime, SystemTime)>,
     renew: bool,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// Serves under its names, and calls other clusters.
+    Cluster,
+    /// Only calls. Without a DNS name, it cannot pass for a cluster or a server.
+    Client,
 }
 
 /// Where the files are.
@@ -70,6 +79,15 @@ impl Leaf {
             hosts: Vec::new(),
             valid: None,
             renew: false,
+            purpose: Purpose::Cluster,
+        }
+    }
+
+    /// A certificate for a client, with `name` as its common name and as the files' name.
+    pub fn client(name: impl Into<String>) -> Self {
+        Self {
+            purpose: Purpose::Client,
+            ..Self::new(name)
         }
     }
 
@@ -95,6 +113,9 @@ impl Leaf {
     }
 
     fn names(&self) -> Vec<String> {
+        if self.purpose == Purpose::Client {
+            return Vec::new();
+        }
         let fixed = ["localhost", "127.0.0.1", "::1", &self.cluster];
         let mut names: Vec<String> = fixed.into_iter().map(str::to_owned).collect();
         names.extend(
@@ -163,10 +184,13 @@ pub fn issue(dir: &Path, leaf: &Leaf) -> Result<Issued, CertError> {
     params
         .distinguished_name
         .push(DnType::CommonName, leaf.cluster.as_str());
-    params.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ServerAuth,
-        ExtendedKeyUsagePurpose::ClientAuth,
-    ];
+    params.extended_key_usages = match leaf.purpose {
+        Purpose::Cluster => vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ],
+        Purpose::Client => vec![ExtendedKeyUsagePurpose::ClientAuth],
+    };
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
     set_validity(&mut params, from, until);
@@ -275,9 +299,9 @@ fn is_good(files: &Issued, leaf: &Leaf) -> bool {
         identity: Some((certificate, key)),
     };
     let soon = SystemTime::now() + RENEW_BEFORE;
-    if Material::check(&source, &content, soon).is_err() {
+    let Ok(material) = Material::check(&source, &content, soon) else {
         return false;
-    }
+    };
     let ([trust], Some((certificate, _))) = (content.trust.as_slice(), &content.identity) else {
         return false;
     };
@@ -287,6 +311,9 @@ fn is_good(files: &Issued, leaf: &Leaf) -> bool {
     ) else {
         return false;
     };
+    if leaf.purpose == Purpose::Client {
+        return !Issuers(Arc::new(material.trust)).of(&chain).is_empty();
+    }
     let mut roots = RootCertStore::empty();
     if add_roots(&mut roots, &files.ca, authorities).is_err() {
         return false;

@@ -7,10 +7,12 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use arc_swap::ArcSwapOption;
 use rustls::{ClientConfig, ServerConfig};
 
+use crate::Issuers;
+
 /// The TLS configuration of listeners. Clones see the same changes.
 #[derive(Clone, Default)]
 pub struct ServerTls {
-    own: Arc<ArcSwapOption<ServerConfig>>,
+    own: Arc<ArcSwapOption<(Arc<ServerConfig>, Issuers)>>,
     hosts: Arc<BTreeMap<String, ServerTls>>,
 }
 
@@ -22,13 +24,13 @@ impl ServerTls {
     /// The configuration of the moment; `None` before there was a valid one, and then no connection may
     /// be accepted.
     pub fn config(&self) -> Option<Arc<ServerConfig>> {
-        self.own.load_full()
+        self.config_for(None).map(|(config, _)| config)
     }
 
-    /// The same for a client that asks for this host.
-    pub fn config_for(&self, host: Option<&str>) -> Option<Arc<ServerConfig>> {
+    /// The same for a client that asks for this host, with the CAs that the configuration trusts.
+    pub fn config_for(&self, host: Option<&str>) -> Option<(Arc<ServerConfig>, Issuers)> {
         let other = host.and_then(|host| self.hosts.get(&host.to_ascii_lowercase()));
-        other.unwrap_or(self).config()
+        other.unwrap_or(self).own.load().as_deref().cloned()
     }
 
     /// Has others serve those who ask for these hosts.
@@ -43,8 +45,8 @@ impl ServerTls {
         }
     }
 
-    pub(crate) fn publish(&self, config: ServerConfig) {
-        self.own.store(Some(Arc::new(config)));
+    pub(crate) fn publish(&self, config: ServerConfig, issuers: Issuers) {
+        self.own.store(Some(Arc::new((Arc::new(config), issuers))));
     }
 }
 

@@ -28,17 +28,32 @@ const GOOD_FOR: Duration = Duration::from_secs(3_650 * 86_400);
 /// Whoever names it refuses the certificate from the next connection on.
 pub fn revoke(dir: &Path, cluster: &str) -> Result<PathBuf, CertError> {
     let _turn = take_turn(dir)?;
-    let issuer = authority(dir)?;
-    let (list, file) = (dir.join("ca.crl"), dir.join(format!("{cluster}.pem")));
+    let file = dir.join(format!("{cluster}.pem"));
     let pem = fs::read(&file).map_err(|e| CertError::read(&file, e))?;
+    let mut added = Vec::new();
+    for certificate in parse_certificates(&file, &pem)?.iter().take(1) {
+        let serial = X509Certificate::from_der(certificate).map(|(_, c)| c.raw_serial().to_vec());
+        added.push(serial.map_err(|e| unreadable(&file, &e))?);
+    }
+    extend_list(dir, added)
+}
+
+/// Returns the folder's list, which is created empty if nothing has been revoked. A server can name
+/// it from its first start, so that a revocation only replaces a file.
+pub fn ensure_list(dir: &Path) -> Result<PathBuf, CertError> {
+    let _turn = take_turn(dir)?;
+    extend_list(dir, Vec::new())
+}
+
+fn extend_list(dir: &Path, added: Vec<Vec<u8>>) -> Result<PathBuf, CertError> {
+    let issuer = authority(dir)?;
+    let list = dir.join("ca.crl");
     let mut revoked = match fs::read(&list) {
         Ok(pem) => serials(&list, &parse_revoked(&list, &pem)?)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => return Err(CertError::read(&list, error)),
     };
-    for certificate in parse_certificates(&file, &pem)?.iter().take(1) {
-        let serial = X509Certificate::from_der(certificate).map(|(_, c)| c.raw_serial().to_vec());
-        let serial = serial.map_err(|e| unreadable(&file, &e))?;
+    for serial in added {
         if !revoked.contains(&serial) {
             revoked.push(serial);
         }

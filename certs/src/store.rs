@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::Mutex;
 
 use crate::{
-    CertError, ClientTls, Expiry, ServerTls, Source,
+    CertError, ClientTls, Expiry, Issuers, ServerTls, Source,
     expiry::unix_seconds,
     identity::{Content, Material},
 };
@@ -119,7 +119,8 @@ impl Store {
         let server = material.server(&self.0.source)?;
         let client = material.client(&self.0.source)?;
         if let Some(config) = server {
-            self.0.server.publish(config);
+            let issuers = Issuers(Arc::new(material.trust.clone()));
+            self.0.server.publish(config, issuers);
         }
         if let Some(config) = client {
             self.0.client.publish(config);

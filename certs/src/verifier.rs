@@ -8,14 +8,15 @@
 use std::sync::Arc;
 
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
+    SignatureScheme,
     client::{
         WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
     server::{
-        ParsedCertificate,
+        ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier,
         danger::{ClientCertVerified, ClientCertVerifier},
     },
 };
@@ -52,6 +53,21 @@ pub(crate) struct Verifier<V: ?Sized> {
 struct VersionOneNeedsListedIssuer;
 
 impl Trust {
+    /// Builds the verifier of client certificates. `roots` has the same CAs.
+    pub(crate) fn client_verifier(
+        self,
+        roots: Arc<RootCertStore>,
+    ) -> Result<Verifier<dyn ClientCertVerifier>, VerifierBuilderError> {
+        let webpki = WebPkiClientVerifier::builder_with_provider(roots, provider())
+            .with_crls(self.revoked.iter().cloned())
+            .allow_unknown_revocation_status()
+            .build()?;
+        Ok(Verifier {
+            webpki,
+            trust: self,
+        })
+    }
+
     /// Returns the parsed certificate if it is listed as a CA and `rejection` is not a revocation.
     pub(crate) fn listed<'a>(
         &self,
@@ -245,7 +261,7 @@ pub(crate) fn verify_tls13_signature(
     rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &known)
 }
 
-fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+pub(crate) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     match X509Certificate::from_der(der) {
         Ok(([], certificate)) => Some(certificate),
         _ => None,

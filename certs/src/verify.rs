@@ -19,6 +19,9 @@ pub struct Peer {
     pub addresses: Vec<IpAddr>,
     /// URIs, such as SPIFFE ids.
     pub uris: Vec<String>,
+    /// The subjects of the trusted CAs that issued the certificate. [`Self::of`] cannot know them; a
+    /// listener adds them with [`crate::Issuers`].
+    pub issuers: Vec<String>,
     /// Serial number in hexadecimal.
     pub serial: String,
     /// Last valid moment, in seconds since the Unix epoch.

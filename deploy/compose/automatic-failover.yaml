@@ -20,6 +20,7 @@ services:
     command: >-
       witness --listen 0.0.0.0:7230 --data /var/lib/meridian/witness.db
       --tls-cert /certs/witness.pem --tls-key /certs/witness.key --tls-client-ca /certs/ca.pem
+      --allow west,east
     volumes: [witness:/var/lib/meridian, certs:/certs:ro]
     depends_on:
       certs: { condition: service_completed_successfully }

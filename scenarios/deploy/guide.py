@@ -76,6 +76,7 @@ def follow_guide(network: Network) -> None:
         check_renewal(pair, east)
         check_switchover_on_standby(pair)
         check_forced_failover(pair)
+        check_revocation(pair, east)
     finally:
         page.close()
         for log in (*west.home.glob("*.log"), *east.home.glob("*.log")):
@@ -170,6 +171,21 @@ def check_forced_failover(pair: Path) -> None:
     assert (code, active("east")) == (0, "east") and "[y/N]" in text, text
     code, text = on_terminal(["sh", "-c", f"{shlex.join(force('west'))}; exit $?"], "\n")
     assert (code, active("west")) == (0, "west") and "[y/N]" not in text, text
+
+
+def check_revocation(pair: Path, east: Host) -> None:
+    """Copying a list over the generated one is all that it takes."""
+    for ca, holder, name in (("clients", "client", "clients.crl"), ("clusters", "west", "ca.crl")):
+        describe = f"namespace describe -n orders --address {east.name}:7233 {certificate(pair, holder)}"
+        meridian(describe)
+        meridian(f"certs revoke --dir {pair}/ca/{ca} --cluster {holder}")
+        shutil.copy(pair / "ca" / ca / "ca.crl", east.home / "east" / name)
+        wait_for(f"east rejects {holder}", partial(is_rejected, describe))
+    meridian(f"cluster list {profile(pair, 'east')}")
+
+
+def is_rejected(arguments: str) -> bool:
+    return subprocess.run([MERIDIAN, *arguments.split()], capture_output=True, timeout=120, check=False).returncode == 4
 
 
 def check_witness_and_balancer(network: Network) -> None:

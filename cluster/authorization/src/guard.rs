@@ -15,7 +15,10 @@ use hyper::body::Body as HttpBody;
 use tonic::{Status, body::Body, service::Routes};
 use tower::{Layer, Service};
 
-use crate::{Authorization, Caller, CallerSlot, Claims, caller::row, watch::Reason};
+use crate::{
+    Authorization, Caller, CallerSlot, Claims, caller::row, certificate_rule::is_issued_by,
+    watch::Reason,
+};
 
 /// Anybody may ask whether the server is well, and what it can do: SDKs do before they know how to authenticate.
 const OPEN: [&str; 2] = [
@@ -30,12 +33,20 @@ impl Authorization {
         routes.into_axum_router().layer(layer).into()
     }
 
-    /// `by_token` is set for a caller that is a cluster by its token, whether or not it gets in.
+    /// `corrected` is set if the caller is not who its certificate names, whether or not it gets in: a
+    /// cluster by its token, or a client whose CA may not certify clusters.
     async fn let_in(
         &self,
         parts: &mut Parts,
-        by_token: &mut Option<AuthenticatedPeer>,
+        corrected: &mut Option<AuthenticatedPeer>,
     ) -> Result<(), Status> {
+        // Before any exception, because the services behind the guard read this extension.
+        if let Some(peer) = parts.extensions.get_mut::<AuthenticatedPeer>()
+            && !is_issued_by(peer, self.0.options.cluster_issuer.as_ref())
+        {
+            *peer = peer.as_client();
+            *corrected = Some(peer.clone());
+        }
         let path = parts.uri.path().trim_start_matches('/');
         if OPEN.iter().any(|open| path.starts_with(open)) {
             return Ok(());
@@ -49,7 +60,7 @@ impl Authorization {
             caller.is_cluster = (self.0.is_cluster)(&peer);
             caller.peer = Some(peer.clone());
             parts.extensions.insert(peer.clone());
-            *by_token = Some(peer);
+            *corrected = Some(peer);
         }
         if let Some(slot) = parts.extensions.get::<CallerSlot>() {
             slot.0.get_or_init(|| caller.clone());
@@ -66,13 +77,15 @@ impl Authorization {
     /// Who calls: by its token, or by its certificate when it shows none.
     async fn identify(&self, parts: &Parts, service: &str, method: &str) -> Result<Caller, Status> {
         let peer = parts.extensions.get::<AuthenticatedPeer>();
+        let is_cluster = peer.is_some_and(|peer| (self.0.is_cluster)(peer));
+        let claims = peer.map(|peer| self.claims_of(peer, is_cluster));
         let caller = Caller {
-            claims: Arc::new(peer.map(|peer| self.claims_of(peer)).unwrap_or_default()),
+            claims: Arc::new(claims.unwrap_or_default()),
             proof: match peer {
                 Some(_) => Proof::Certificate,
                 None => Proof::None,
             },
-            is_cluster: peer.is_some_and(|peer| (self.0.is_cluster)(peer)),
+            is_cluster,
             peer: peer.cloned(),
             connection: parts.extensions.get::<Arc<Connection>>().cloned(),
             watch: self.0.watch.clone(),
@@ -96,21 +109,13 @@ impl Authorization {
         }
     }
 
-    fn claims_of(&self, peer: &AuthenticatedPeer) -> Claims {
+    fn claims_of(&self, peer: &AuthenticatedPeer, is_cluster: bool) -> Claims {
         let mut claims = Claims {
             subject: peer.subject.clone(),
             ..Default::default()
         };
-        let names = || {
-            [&peer.subject]
-                .into_iter()
-                .chain(&peer.common_name)
-                .chain(&peer.dns_names)
-                .chain(&peer.uris)
-        };
         for rule in &self.0.options.certificates {
-            let fits = |name: &String| rule.name.find(name).is_some_and(|m| m.len() == name.len());
-            if names().any(fits) {
+            if rule.applies_to(peer, is_cluster) {
                 claims.grant(rule.permissions.iter().map(String::as_str), None);
             }
         }
@@ -162,16 +167,16 @@ where
         let authorization = self.authorization.clone();
         Box::pin(async move {
             let (mut parts, body) = request.into_parts();
-            let mut by_token = None;
-            let mut answer = match authorization.let_in(&mut parts, &mut by_token).await {
+            let mut corrected = None;
+            let mut answer = match authorization.let_in(&mut parts, &mut corrected).await {
                 Ok(()) => inner
                     .call(http::Request::from_parts(parts, body))
                     .await?
                     .map(Body::new),
                 Err(refused) => refused.into_http(),
             };
-            if let Some(cluster) = by_token {
-                answer.extensions_mut().insert(cluster);
+            if let Some(caller) = corrected {
+                answer.extensions_mut().insert(caller);
             }
             Ok(answer)
         })

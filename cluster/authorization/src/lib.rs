@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod caller;
+mod certificate_rule;
 mod claims;
 mod external;
 mod fetch;
@@ -29,6 +30,7 @@ use regex::Regex;
 
 pub use self::{
     caller::{Caller, CallerSlot},
+    certificate_rule::CertificateRule,
     claims::{BadPattern, Claims, Pattern, Role},
     external::ExternalOptions,
     fetch::{BadSource, Source},
@@ -56,6 +58,8 @@ pub struct Options {
     pub header: String,
     /// What the holders of certificates may do that show no token.
     pub certificates: Vec<CertificateRule>,
+    /// Fits the subject of the CAs that issue the certificates of clusters. `None` allows every trusted CA.
+    pub cluster_issuer: Option<Regex>,
     /// A server with rules of its own, which decides instead of the roles.
     pub external: Option<ExternalOptions>,
 }
@@ -75,21 +79,14 @@ impl Options {
         );
         parts.extend(self.issuer.iter().map(|name| format!("issuer {name}")));
         parts.extend(self.audience.iter().map(|name| format!("audience {name}")));
-        let rules = self.certificates.iter();
         parts.extend(
-            rules.map(|r| format!("certificates {} have {}", r.name, r.permissions.join(" "))),
+            self.cluster_issuer
+                .iter()
+                .map(|ca| format!("clusters certified by {ca}")),
         );
+        parts.extend(self.certificates.iter().map(CertificateRule::brief));
         parts.join(", ")
     }
-}
-
-/// Permissions of those whose certificate has a name like this.
-#[derive(Clone, Debug)]
-pub struct CertificateRule {
-    /// Fits the whole of the subject, of its common name, or of a DNS name or a URI among the alternative names.
-    pub name: Regex,
-    /// As tokens list them.
-    pub permissions: Vec<String>,
 }
 
 /// The authorization of a frontend. Cheap to clone.

@@ -8,7 +8,7 @@ use std::{
     str::FromStr,
 };
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use certs::{Issued, Leaf, Peer};
 use clap::{Args, Subcommand};
 use cluster_audit_entry::{Chain, Entry};
@@ -33,8 +33,12 @@ pub enum CertsCommand {
         #[arg(long, default_value = "certs")]
         dir: PathBuf,
         /// Comma-separated cluster names.
-        #[arg(long, value_delimiter = ',', required = true)]
+        #[arg(long, value_delimiter = ',', required_unless_present = "clients")]
         clusters: Vec<String>,
+        /// Comma-separated names of clients. Their certificates cannot serve or pass for a cluster.
+        /// Without --clusters, no operator's certificate is issued.
+        #[arg(long, value_delimiter = ',')]
+        clients: Vec<String>,
         /// A DNS name or IP address for a cluster's certificate, besides the cluster's name and
         /// loopback. Can be repeated. Without it, a replaced certificate keeps its hosts.
         #[arg(long, value_name = "CLUSTER=HOST")]
@@ -46,15 +50,15 @@ pub enum CertsCommand {
         #[command(flatten)]
         by: Operator,
     },
-    /// Revoke a cluster's certificate, for example after its key was exposed.
+    /// Revoke a cluster's or client's certificate, for example after its key was exposed.
     ///
-    /// Servers that have the revocation list in `crlFiles` reject the certificate on new
-    /// connections.
+    /// Servers that have the revocation list in `crlFiles`, and a witness that has it in
+    /// --tls-crl, reject the certificate on new connections.
     Revoke {
         /// Directory for the CA and the certificates.
         #[arg(long, default_value = "certs")]
         dir: PathBuf,
-        /// Cluster whose certificate to revoke.
+        /// Cluster or client whose certificate to revoke.
         #[arg(long)]
         cluster: String,
         /// Who does it, and why.
@@ -86,6 +90,7 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
         CertsCommand::Issue {
             dir,
             clusters,
+            clients,
             host,
             renew,
             by,
@@ -96,13 +101,16 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
                     "--host names the cluster {cluster}, which is not in --clusters"
                 );
             }
-            for holder in clusters.iter().map(String::as_str).chain([OPERATOR]) {
-                let given = host.iter().filter(|given| given.cluster == holder);
-                let mut hosts = Vec::from_iter(given.map(|given| given.host.clone()));
-                if hosts.is_empty() {
-                    hosts = current_hosts(&dir, holder).unwrap_or_default();
-                }
-                let leaf = Leaf::new(holder).hosts(hosts);
+            if let Some(both) = clients.iter().find(|client| clusters.contains(client)) {
+                bail!("{both} is in both --clusters and --clients");
+            }
+            let operator = (!clusters.is_empty()).then_some(OPERATOR);
+            let servers = clusters.iter().map(String::as_str).chain(operator);
+            let servers = servers.map(|holder| (holder, cluster_leaf(&dir, holder, &host)));
+            let clients = clients
+                .iter()
+                .map(|holder| (holder.as_str(), Leaf::client(holder)));
+            for (holder, leaf) in servers.chain(clients) {
                 let leaf = if renew { leaf.renewed() } else { leaf };
                 let issued = by.issue(&dir, holder, &leaf)?;
                 let what = if issued.is_new { "issued" } else { "kept" };
@@ -119,12 +127,27 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
             let list =
                 list.with_context(|| format!("cannot revoke the certificate of {cluster}"))?;
             say!("revoked  {cluster}  (list {})", list.display());
-            let clusters = shell_option("--clusters", &cluster);
-            say!("to issue a replacement: meridian certs issue --renew {clusters}");
+            say!(
+                "it takes effect when you copy the list over the one that each server and witness names"
+            );
+            let is_client = current_hosts(&dir, &cluster).is_some_and(|hosts| hosts.is_empty());
+            let holder = shell_option(if is_client { "--clients" } else { "--clusters" }, &cluster);
+            let folder = shell_option("--dir", &dir.display().to_string());
+            say!("to issue a replacement: meridian certs issue --renew {holder} {folder}");
             by.did(&dir, "RevokeCertificate", &cluster)?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// A cluster's certificate, for the given hosts or else for those that it has.
+fn cluster_leaf(dir: &Path, holder: &str, given: &[ClusterHost]) -> Leaf {
+    let given = given.iter().filter(|given| given.cluster == holder);
+    let mut hosts = Vec::from_iter(given.map(|given| given.host.clone()));
+    if hosts.is_empty() {
+        hosts = current_hosts(dir, holder).unwrap_or_default();
+    }
+    Leaf::new(holder).hosts(hosts)
 }
 
 /// Returns the hosts of the holder's certificate, if it has a readable one.

@@ -124,7 +124,10 @@ Files:
 
 Certificates expire after a year. Renew them, then replace their copies, also in temporal.toml:
   meridian certs issue --dir pair/ca/clusters --clusters west,east --renew
-  meridian certs issue --dir pair/ca/clients --clusters client --renew
+  meridian certs issue --dir pair/ca/clients --clients client --renew
+
+To revoke a certificate, copy the new list over ca.crl (or clients.crl) of each cluster and the witness:
+  meridian certs revoke --dir pair/ca/clusters --cluster west
 
 Guide: docs/guides/connect-clusters.md";
 

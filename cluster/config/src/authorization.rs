@@ -56,9 +56,12 @@ pub(super) fn authorization(
         .iter()
         .filter(|uri| !uri.trim().is_empty());
     let sources = sources.map(|uri| read("jwtKeyProvider.keySourceURIs", uri));
+    let issuer = |key: &str, pattern: Option<&str>| pattern.map(|text| read(key, text)).transpose();
     let certificates = given.certificates.iter().map(|rule| {
         Ok(CertificateRule {
             name: read("certificates.name", &rule.name)?,
+            issuer: issuer("certificates.issuer", rule.issuer.as_deref())?,
+            is_for_peer: rule.peer,
             permissions: rule.permissions.clone(),
         })
     });
@@ -81,6 +84,7 @@ pub(super) fn authorization(
         issuer: text(&given.issuer),
         header,
         certificates: certificates.collect::<Result<_, _>>()?,
+        cluster_issuer: issuer("clusterIssuer", given.cluster_issuer.as_deref())?,
         external,
     };
     let has_rules = options.external.is_some() || !options.certificates.is_empty();

@@ -126,6 +126,10 @@ impl Host {
             Some(cluster) => {
                 // A namespace that this host has not heard of yet must not pass as one that does not exist.
                 self.registry.catch_up().await.map_err(refusal::of_store)?;
+                // No role, of its own or in a forwarded token, lets a cluster past this.
+                if let Some(namespace) = message.known_namespace(self) {
+                    self.check_peer(Some(cluster), &namespace)?;
+                }
                 message.is_for_clusters(self, cluster)
             }
             // What is about the whole cluster was decided by its path.

@@ -1,7 +1,5 @@
 //! Permissions of another cluster. Its certificate names it, which determines the namespaces it shares.
 
-use std::sync::Arc;
-
 use cluster_rpc::guard::{AuthenticatedPeer, check_speaks_for, not_shared};
 use namespaces::Namespace;
 use proto_ids::NamespaceId;
@@ -35,15 +33,6 @@ impl Host {
         let peer = request.extensions().get::<AuthenticatedPeer>()?;
         let other = self.clusters.other_named(|name| peer.speaks_for(name));
         other.map(|_| peer)
-    }
-
-    /// Whether a cluster may ask about a namespace, as far as it is known here.
-    pub(crate) fn is_shared(
-        &self,
-        peer: &AuthenticatedPeer,
-        known: Option<Arc<Namespace>>,
-    ) -> bool {
-        known.is_none_or(|namespace| self.check_peer(Some(peer), &namespace).is_ok())
     }
 
     /// The same as [`Self::check_peer`] for a request that names namespaces by their ids. Of one that is not known here nothing

@@ -7,7 +7,8 @@
 //!
 //! A cluster that is known by its certificate is no client: it may call what replication needs, and pass on calls of clients
 //! about namespaces that it shares. What it is refused, here or further in, is counted, logged and audited with its name.
-//! An authorization further in that knows a cluster by its token says so by an [`AuthenticatedPeer`] in the answer's extensions.
+//! An authorization further in that knows a cluster by its token, or finds that a certificate is not a cluster's, says so by
+//! an [`AuthenticatedPeer`] in the answer's extensions.
 
 use std::{
     collections::HashMap,
@@ -236,7 +237,11 @@ fn is_for_clusters(path: &str) -> bool {
 /// The caller, as the TLS handshake proved it. In the extensions of every request that came over a connection
 /// with a client certificate.
 #[derive(Clone, Debug)]
-pub struct AuthenticatedPeer(Arc<Peer>);
+pub struct AuthenticatedPeer {
+    holder: Arc<Peer>,
+    /// False if its CA may not issue the certificates of clusters.
+    may_be_cluster: bool,
+}
 
 impl AuthenticatedPeer {
     /// A caller whose token says that it is this cluster. It counts like a certificate with that name.
@@ -248,11 +253,19 @@ impl AuthenticatedPeer {
         })
     }
 
-    /// Whether the certificate names the cluster among its DNS names.
+    /// The same holder as a mere client, whichever cluster its certificate names.
+    #[must_use]
+    pub fn as_client(&self) -> Self {
+        Self {
+            may_be_cluster: false,
+            ..self.clone()
+        }
+    }
+
+    /// Whether the certificate names the cluster among its DNS names, and may do so.
     pub fn speaks_for(&self, cluster: &str) -> bool {
-        self.dns_names
-            .iter()
-            .any(|name| name.eq_ignore_ascii_case(cluster))
+        let mut names = self.dns_names.iter();
+        self.may_be_cluster && names.any(|name| name.eq_ignore_ascii_case(cluster))
     }
 }
 
@@ -260,13 +273,16 @@ impl Deref for AuthenticatedPeer {
     type Target = Peer;
 
     fn deref(&self) -> &Peer {
-        &self.0
+        &self.holder
     }
 }
 
 impl From<Peer> for AuthenticatedPeer {
     fn from(peer: Peer) -> Self {
-        Self(Arc::new(peer))
+        Self {
+            holder: Arc::new(peer),
+            may_be_cluster: true,
+        }
     }
 }
 
@@ -274,6 +290,11 @@ impl From<Peer> for AuthenticatedPeer {
 /// nothing is known that could contradict it; such callers are on this machine.
 pub fn check_speaks_for(extensions: &tonic::Extensions, cluster: &str) -> Result<(), Status> {
     match extensions.get::<AuthenticatedPeer>() {
+        Some(peer) if !peer.may_be_cluster => Err(Status::permission_denied(format!(
+            "the call claims to come from cluster {cluster}, but the CA of the client certificate \
+             ({}) does not match global.authorization.clusterIssuer",
+            peer.subject,
+        ))),
         Some(peer) if !peer.speaks_for(cluster) => Err(Status::permission_denied(format!(
             "the call claims to come from cluster {cluster}, but the client certificate ({}) names {}; issue a \
              certificate with {cluster} among its DNS names",
@@ -323,12 +344,13 @@ struct Peers(Mutex<HashMap<CertificateDer<'static>, AuthenticatedPeer>>);
 
 impl Peers {
     fn of(&self, extensions: &http::Extensions) -> Option<AuthenticatedPeer> {
-        let certificate = extensions.get::<ShownCertificates>()?.first()?;
+        let shown = extensions.get::<ShownCertificates>()?;
+        let certificate = shown.first()?;
         let mut known = self.0.lock();
         if let Some(peer) = known.get(certificate) {
             return Some(peer.clone());
         }
-        let peer = AuthenticatedPeer::from(Peer::of(certificate).ok()?);
+        let peer = AuthenticatedPeer::from(shown.holder()?);
         if known.len() >= PEERS_MAX {
             known.clear();
         }

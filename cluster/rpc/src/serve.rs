@@ -53,12 +53,23 @@ pub(crate) struct Stopping(pub(crate) CancellationToken);
 /// The certificates that the client showed in the TLS handshake, its own first. Every request of such a connection has
 /// them among its extensions.
 #[derive(Clone, Debug)]
-pub(crate) struct ShownCertificates(Arc<[CertificateDer<'static>]>);
+pub(crate) struct ShownCertificates {
+    chain: Arc<[CertificateDer<'static>]>,
+    issuers: certs::Issuers,
+}
 
 impl ShownCertificates {
     /// The client's own.
     pub(crate) fn first(&self) -> Option<&CertificateDer<'static>> {
-        self.0.first()
+        self.chain.first()
+    }
+
+    /// Its holder with its issuers. This verifies the chain again, so cache the result.
+    pub(crate) fn holder(&self) -> Option<Peer> {
+        Some(Peer {
+            issuers: self.issuers.of(&self.chain),
+            ..Peer::of(self.first()?).ok()?
+        })
     }
 }
 
@@ -99,6 +110,7 @@ macro_rules! tuned {
 pub use tonic::codec::CompressionEncoding::Gzip;
 
 /// The sender of the request, as the TLS handshake proved it; `None` without a client certificate.
+/// Its issuers are not filled in.
 pub fn peer_of<T>(request: &Request<T>) -> Option<Peer> {
     let shown = request.extensions().get::<ShownCertificates>()?;
     Peer::of(shown.first()?).ok()

@@ -11,6 +11,7 @@ use cluster_runtime::{
     telemetry::{LogFormat, init_logs},
 };
 use futures::future::LocalBoxFuture;
+use replication_witness::Clients;
 use schema_sql::Options;
 
 use crate::commands::StopSignal;
@@ -33,9 +34,21 @@ pub struct WitnessArgs {
     /// Its private key.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// The CA of the clusters' certificates. Any client that it has signed can write.
+    /// The CA of the clusters' certificates.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_client_ca: Option<PathBuf>,
+    /// Revocation list of that CA. It is reloaded when it changes. Can be repeated.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_crl: Vec<PathBuf>,
+    /// Comma-separated names of the clusters that may use the witness. Without it, any certificate
+    /// of the CA can cause a failover.
+    #[arg(
+        long,
+        value_name = "CLUSTERS",
+        value_delimiter = ',',
+        requires = "tls_cert"
+    )]
+    pub allow: Vec<String>,
     /// Accept any client, in plaintext.
     #[arg(long, conflicts_with = "tls_cert")]
     pub no_tls: bool,
@@ -49,9 +62,22 @@ pub fn witness(args: WitnessArgs, env: Env) -> LocalBoxFuture<'static, anyhow::R
     Box::pin(async move {
         init_logs(LogFormat::Pretty, &args.log).context("cannot set up logging")?;
         let files = args.tls_client_ca.zip(args.tls_cert).zip(args.tls_key);
-        let tls = files.map(|((ca, certificate), key)| Source::mutual(ca, certificate, key));
+        let tls = files.map(|((ca, certificate), key)| Source {
+            revoked: args.tls_crl.into_iter().map(Into::into).collect(),
+            ..Source::mutual(ca, certificate, key)
+        });
+        let clients = if args.allow.is_empty() {
+            Clients::All
+        } else {
+            Clients::Clusters(args.allow.into())
+        };
+        if tls.is_some() && matches!(clients, Clients::All) {
+            tracing::warn!(
+                "any certificate of the CA can cause a failover; name the clusters with --allow"
+            );
+        }
         let mut stop_signal = StopSignal::catch()?;
-        let tasks = start(&env, args.listen, Options::sqlite(&args.data), tls).await?;
+        let tasks = start(&env, args.listen, Options::sqlite(&args.data), tls, clients).await?;
         stop_signal.came().await;
         tasks.shutdown(STOP_WITHIN).await;
         Ok(ExitCode::SUCCESS)
@@ -64,6 +90,7 @@ pub(crate) async fn start(
     at: SocketAddr,
     database: Options,
     tls: Option<Source>,
+    clients: Clients,
 ) -> anyhow::Result<Tasks> {
     let tasks = Tasks::new("witness");
     let mut server_tls = None;
@@ -81,7 +108,7 @@ pub(crate) async fn start(
     listener.serve(
         &tasks,
         "witness",
-        replication_witness::routes(store.record, env.random.number()),
+        replication_witness::routes(store.record, env.random.number(), clients),
     );
     Ok(tasks)
 }

@@ -72,7 +72,8 @@ server:
   dynamicConfig: {}
 
   # Each entry takes `secretName`, an existing secret with tls.crt, tls.key and ca.crt, or a
-  # cert-manager `issuerRef` with optional `dnsNames` and `ipAddresses`.
+  # cert-manager `issuerRef` with optional `dnsNames` and `ipAddresses`. With
+  # `revocationList: true`, certificates in the secret's ca.crl are rejected.
   tls:
     # Between the pods, with the DNS name `internode`. Give it its own CA: it grants full access.
     internode: {}

@@ -13,5 +13,5 @@ mod witness;
 
 pub use client::SETTINGS;
 pub use error::WitnessError;
-pub use server::routes;
+pub use server::{Clients, routes};
 pub use witness::{Read, Snapshot, Witness};

@@ -6,6 +6,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use cluster_rpc::{guard::AuthenticatedPeer, serve::peer_of};
 use futures::future::BoxFuture;
 use schema_store::{StoreError, record::RecordStore};
 use tonic::{
@@ -29,12 +30,37 @@ const REQUEST_BYTES_MAX: usize = 16 << 10;
 struct KeyValues {
     store: Arc<dyn RecordStore>,
     id: u64,
+    clients: Clients,
+}
+
+/// Who may use a witness, among those that its listener accepts.
+#[derive(Clone, Debug)]
+pub enum Clients {
+    /// All of them.
+    All,
+    /// Those whose certificate has one of these clusters as a DNS name.
+    Clusters(Arc<[String]>),
+}
+
+impl Clients {
+    fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        let Self::Clusters(names) = self else {
+            return Ok(());
+        };
+        let holder = peer_of(request).map(AuthenticatedPeer::from);
+        if holder.is_some_and(|holder| names.iter().any(|name| holder.speaks_for(name))) {
+            return Ok(());
+        }
+        Err(Status::permission_denied(
+            "the client certificate names none of the clusters in this witness's --allow",
+        ))
+    }
 }
 
 /// Returns the service of a witness that keeps its state in `store`. Each start needs a new `id`,
 /// because the store may have been restored.
-pub fn routes(store: Arc<dyn RecordStore>, id: u64) -> Routes {
-    Routes::new(KeyValues { store, id })
+pub fn routes(store: Arc<dyn RecordStore>, id: u64, clients: Clients) -> Routes {
+    Routes::new(KeyValues { store, id, clients })
 }
 
 impl KeyValues {
@@ -88,8 +114,15 @@ impl tower::Service<http::Request<Body>> for KeyValues {
         let this = self.clone();
         Box::pin(async move {
             Ok(match request.uri().path() {
-                wire::RANGE => unary(request, |message| this.clone().range(message)).await,
-                wire::TXN => unary(request, |message| this.clone().txn(message)).await,
+                wire::RANGE => {
+                    unary(request, &this.clients, |message| {
+                        this.clone().range(message)
+                    })
+                    .await
+                }
+                wire::TXN => {
+                    unary(request, &this.clients, |message| this.clone().txn(message)).await
+                }
                 _ => unsupported("Range and Txn").into_http(),
             })
         })
@@ -98,6 +131,7 @@ impl tower::Service<http::Request<Body>> for KeyValues {
 
 async fn unary<Q, A, F>(
     request: http::Request<Body>,
+    clients: &Clients,
     serve: impl Fn(Q) -> F,
 ) -> http::Response<Body>
 where
@@ -106,8 +140,10 @@ where
     F: Future<Output = Result<A, Status>>,
 {
     let service = service_fn(|request: Request<Q>| {
-        let served = serve(request.into_inner());
-        async { served.await.map(Response::new) }
+        let served = clients
+            .check(&request)
+            .map(|()| serve(request.into_inner()));
+        async { served?.await.map(Response::new) }
     });
     let grpc = Grpc::new(ProstCodec::<A, Q>::default());
     (grpc.max_decoding_message_size(REQUEST_BYTES_MAX))

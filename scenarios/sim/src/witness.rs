@@ -61,7 +61,11 @@ impl Witness {
         let listener =
             Listener::bind(&network, self.address, None, ServeOptions::internal()).await?;
         // Like etcd, it keeps its id, so only the heartbeats reveal a restore.
-        let routes = replication_witness::routes(self.store.store().record, 0);
+        let routes = replication_witness::routes(
+            self.store.store().record,
+            0,
+            replication_witness::Clients::All,
+        );
         listener.serve(&tasks, "witness", routes);
         self.running = Some((host, tasks));
         Ok(())

@@ -1,11 +1,12 @@
 //! Issues a pair's certificates and fills in its templates.
 //!
-//! Clients have their own CA, because a witness accepts writes from every certificate of the
-//! clusters' CA. Each site's directory has no key but its own.
+//! Clients have their own CA, so that an application team can hold it, or a company's CA can replace
+//! it, without becoming an operator or a cluster. Each site's directory has no key but its own.
 
 use std::{fs, io::Write, os::unix::fs::OpenOptionsExt, path::Path};
 
 use anyhow::Context;
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde_json::json;
 
 use super::layout::{Layout, Site};
@@ -31,14 +32,27 @@ fi
 ";
 const START_SERVER: &str = "exec meridian server --config meridian.yaml\n";
 const START_WITNESS: &str = "exec meridian witness --listen 0.0.0.0:7230 --data witness.db \\
-  --tls-cert witness.pem --tls-key witness.key --tls-client-ca ca.pem
-";
+  --tls-cert witness.pem --tls-key witness.key --tls-client-ca ca.pem --tls-crl ca.crl \\
+  --allow";
 
 /// A certificate with its key and its CA's certificate, in PEM.
 struct Credentials {
     ca: String,
     certificate: String,
     key: String,
+}
+
+/// One of the pair's two CAs. Its certificate and its revocation list are in PEM.
+struct Authority {
+    subject: String,
+    certificate: String,
+    revoked: String,
+}
+
+/// Whom the clusters accept.
+struct Trust {
+    clusters: Authority,
+    clients: Authority,
 }
 
 struct Writer<'a> {
@@ -56,8 +70,11 @@ pub(super) fn write(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> 
     };
     let operator = writer.issue(CLUSTER_CA, OPERATOR, &[])?;
     writer.credentials(OPERATOR, &operator)?;
-    let client = writer.issue(CLIENT_CA, "client", &[])?;
-    let trusted = format!("{}{}", operator.ca, client.ca);
+    let client = writer.issue_leaf(CLIENT_CA, "client", &certs::Leaf::client("client"))?;
+    let trust = Trust {
+        clusters: writer.authority(CLUSTER_CA, &operator)?,
+        clients: writer.authority(CLIENT_CA, &client)?,
+    };
     // A client needs the CA that verifies the servers, not its own.
     let client = Credentials {
         ca: operator.ca.clone(),
@@ -70,8 +87,8 @@ pub(super) fn write(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> 
         let hosts = Vec::from_iter(hosts.into_iter().flatten());
         let own = writer.issue(CLUSTER_CA, &site.name, &hosts)?;
         match layout.is_helm {
-            true => writer.release(site, &own, &trusted)?,
-            false => writer.server(site, &own, &trusted)?,
+            true => writer.release(site, &own, &trust)?,
+            false => writer.server(site, &own, &trust)?,
         }
         profiles += &fill(PROFILE, layout, site)
             .replace("@ca@", &operator.ca)
@@ -82,7 +99,10 @@ pub(super) fn write(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> 
     if let Some(host) = &layout.witness {
         let own = writer.issue(CLUSTER_CA, "witness", std::slice::from_ref(host))?;
         writer.credentials("witness", &own)?;
-        writer.file("witness/start.sh", &format!("{SCRIPT}{START_WITNESS}"))?;
+        writer.file("witness/ca.crl", &trust.clusters.revoked)?;
+        let [first, second] = &layout.sites;
+        let script = format!("{SCRIPT}{START_WITNESS} {},{}\n", first.name, second.name);
+        writer.file("witness/start.sh", &script)?;
     }
     if layout.balancer.is_some() {
         writer.file("haproxy.cfg", &haproxy(layout))?;
@@ -91,11 +111,13 @@ pub(super) fn write(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> 
 }
 
 impl Writer<'_> {
-    fn server(&mut self, site: &Site, own: &Credentials, trusted: &str) -> anyhow::Result<()> {
+    fn server(&mut self, site: &Site, own: &Credentials, trust: &Trust) -> anyhow::Result<()> {
         let name = &site.name;
         self.credentials(name, own)?;
-        self.file(&format!("{name}/client-cas.pem"), trusted)?;
-        let config = fill(SERVER, self.layout, site);
+        self.file(&format!("{name}/client-cas.pem"), &trust.certificates())?;
+        self.file(&format!("{name}/ca.crl"), &trust.clusters.revoked)?;
+        self.file(&format!("{name}/clients.crl"), &trust.clients.revoked)?;
+        let config = trust.name_issuers(&fill(SERVER, self.layout, site));
         self.file(&format!("{name}/meridian.yaml"), &config)?;
         let settings = format!("{SETTINGS}{}\n", settings(self.layout));
         self.file(&format!("{name}/settings.yaml"), &settings)?;
@@ -104,39 +126,60 @@ impl Writer<'_> {
         self.file(&format!("{name}/start.sh"), &script)
     }
 
-    fn release(&mut self, site: &Site, own: &Credentials, trusted: &str) -> anyhow::Result<()> {
+    fn release(&mut self, site: &Site, own: &Credentials, trust: &Trust) -> anyhow::Result<()> {
         let name = &site.name;
         let internode = self.issue(&format!("ca/internode-{name}"), "internode", &[])?;
-        let secret = |group: &str, holder: &Credentials, ca: &str| {
+        let secret = |group: &str, holder: &Credentials, ca: &str, revoked: Option<&str>| {
+            let mut files =
+                json!({ "tls.crt": holder.certificate, "tls.key": holder.key, "ca.crt": ca });
+            if let Some(revoked) = revoked {
+                files["ca.crl"] = revoked.into();
+            }
             json!({
                 "apiVersion": "v1",
                 "kind": "Secret",
                 "type": "kubernetes.io/tls",
                 "metadata": { "name": format!("{name}-{group}-tls") },
-                "stringData": { "tls.crt": holder.certificate, "tls.key": holder.key, "ca.crt": ca },
+                "stringData": files,
             })
         };
+        let both_lists = format!("{}{}", trust.clusters.revoked, trust.clients.revoked);
         let items = [
-            secret("frontend", own, trusted),
-            secret("peer", own, &own.ca),
-            secret("internode", &internode, &internode.ca),
+            secret("frontend", own, &trust.certificates(), Some(&both_lists)),
+            secret("peer", own, &own.ca, Some(&trust.clusters.revoked)),
+            secret("internode", &internode, &internode.ca, None),
         ];
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
         self.file(&format!("{name}/secrets.json"), &format!("{list:#}\n"))?;
-        let values = fill(VALUES, self.layout, site);
+        let values = trust.name_issuers(&fill(VALUES, self.layout, site));
         self.file(&format!("{name}/values.yaml"), &values)
     }
 
     fn issue(&self, ca: &str, holder: &str, hosts: &[String]) -> anyhow::Result<Credentials> {
-        let leaf = certs::Leaf::new(holder).hosts(hosts);
-        let issued = Operator::default().issue(&self.dir.join(ca), holder, &leaf)?;
-        let read = |path: &Path| {
-            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
-        };
+        self.issue_leaf(ca, holder, &certs::Leaf::new(holder).hosts(hosts))
+    }
+
+    fn issue_leaf(
+        &self,
+        ca: &str,
+        holder: &str,
+        leaf: &certs::Leaf,
+    ) -> anyhow::Result<Credentials> {
+        let issued = Operator::default().issue(&self.dir.join(ca), holder, leaf)?;
         Ok(Credentials {
             ca: read(&issued.ca)?,
             certificate: read(&issued.certificate)?,
             key: read(&issued.key)?,
+        })
+    }
+
+    /// Describes the CA in the folder `ca`, which has issued `issued`.
+    fn authority(&self, ca: &str, issued: &Credentials) -> anyhow::Result<Authority> {
+        let certificate = CertificateDer::from_pem_slice(issued.ca.as_bytes())?;
+        Ok(Authority {
+            subject: certs::Peer::of(&certificate)?.subject,
+            certificate: issued.ca.clone(),
+            revoked: read(&certs::revoke::ensure_list(&self.dir.join(ca))?)?,
         })
     }
 
@@ -167,6 +210,23 @@ impl Writer<'_> {
         self.written.push(name.to_owned());
         Ok(())
     }
+}
+
+impl Trust {
+    fn certificates(&self) -> String {
+        format!("{}{}", self.clusters.certificate, self.clients.certificate)
+    }
+
+    /// The subjects have only letters, digits, spaces and `=`, so each is a pattern of itself.
+    fn name_issuers(&self, template: &str) -> String {
+        template
+            .replace("@cluster_ca@", &self.clusters.subject)
+            .replace("@client_ca@", &self.clients.subject)
+    }
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// Replaces the `@NAME@` placeholders that describe a site.

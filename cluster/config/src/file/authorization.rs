@@ -32,6 +32,9 @@ pub struct Authorization {
     pub issuer: Option<String>,
     /// Permissions of callers that have no token, by the names in their certificates.
     pub certificates: Vec<CertificatePermissions>,
+    /// Pattern that matches the whole subject of the trusted CAs that issue the certificates of
+    /// clusters. If unset, any trusted CA can.
+    pub cluster_issuer: Option<String>,
     /// Server that `authorizer: external` calls.
     pub external: Option<ExternalAuthorizer>,
     /// Token that this cluster presents to other clusters, in addition to its certificate.
@@ -70,6 +73,11 @@ pub struct CertificatePermissions {
     /// Pattern that matches the whole subject (`CN=shop, O=Example`), the common name, a DNS name,
     /// or a URI such as a SPIFFE ID.
     pub name: String,
+    /// Pattern that matches the whole subject of the trusted CA that must have issued the
+    /// certificate, such as `CN=Example Root CA`. If unset, any trusted CA.
+    pub issuer: Option<String>,
+    /// Whether the rule applies only while the certificate is that of a registered cluster.
+    pub peer: bool,
     /// Permissions as in tokens: `NAMESPACE:ROLE`. The namespace `temporal-system` means the whole
     /// cluster.
     pub permissions: Vec<String>,

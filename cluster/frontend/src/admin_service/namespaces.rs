@@ -1,10 +1,10 @@
 //! Namespaces as peers read them: one by one, and as a queue of changes.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use cluster_runtime::Key;
-use namespaces::rules::task_queues_for_temporal;
+use namespaces::{Namespace, rules::task_queues_for_temporal};
 use proto_messages::{temporal::server::api::enums::v1::ReplicationTaskType, time};
 use proto_replication::temporal::server::api::{
     adminservice::v1::{
@@ -25,13 +25,15 @@ pub(super) static TASK_QUEUES_TO_TEMPORAL: Key<bool> = Key::new(
 
 /// The namespace as stored now.
 impl ServeHere for GetNamespaceRequest {
-    fn is_for_clusters(&self, host: &Host, peer: &AuthenticatedPeer) -> bool {
-        let known = match &self.attributes {
-            Some(Attributes::Namespace(name)) => host.registry.by_name(&name.as_str().into()),
-            Some(Attributes::Id(id)) => host.registry.by_id(&id.as_str().into()),
-            None => None,
-        };
-        host.is_shared(peer, known)
+    fn is_for_clusters(&self, _: &Host, _: &AuthenticatedPeer) -> bool {
+        true
+    }
+
+    fn known_namespace(&self, host: &Host) -> Option<Arc<Namespace>> {
+        match self.attributes.as_ref()? {
+            Attributes::Namespace(name) => host.registry.by_name(&name.as_str().into()),
+            Attributes::Id(id) => host.registry.by_id(&id.as_str().into()),
+        }
     }
 
     async fn serve(self, host: &Host) -> Result<GetNamespaceResponse, Status> {

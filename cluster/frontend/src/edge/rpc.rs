@@ -1,9 +1,10 @@
 //! Serving of RPCs, and calls as the path needs them.
 
-use std::{any::Any, future::Future};
+use std::{any::Any, future::Future, sync::Arc};
 
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer, nexus::Remote};
 use futures::{FutureExt, future::BoxFuture};
+use namespaces::Namespace;
 use proto_messages::Wire;
 use proto_rpcs::{Fence, LongPoll, Priority};
 use proto_services::{Caller, Rpc};
@@ -22,6 +23,11 @@ pub(crate) trait ServeHere: Rpc {
     /// call it passes on.
     fn is_for_clusters(&self, _host: &Host, _peer: &AuthenticatedPeer) -> bool {
         false
+    }
+
+    /// The namespace that the call is about, if this host knows it.
+    fn known_namespace(&self, host: &Host) -> Option<Arc<Namespace>> {
+        host.registry.by_name(&self.namespace().into())
     }
 
     /// Like [`Self::serve`], for RPCs that need the caller's headers and identity.

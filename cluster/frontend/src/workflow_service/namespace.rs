@@ -1,7 +1,7 @@
 //! The namespace RPCs. They are always served here: any cluster may change a namespace, and the others
 //! hear of it.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use namespaces::{Archival, Manager, Namespace, SYNC_PHASE_KEY, SyncPhase, rules::Registration};
@@ -68,12 +68,16 @@ impl ServeHere for RegisterNamespaceRequest {
 
 impl ServeHere for DescribeNamespaceRequest {
     /// Operators ask any cluster of a namespace where that is active.
-    fn is_for_clusters(&self, host: &Host, peer: &AuthenticatedPeer) -> bool {
-        let known = match self.id.is_empty() {
-            true => host.registry.by_name(&self.namespace.as_str().into()),
-            false => host.registry.by_id(&self.id.as_str().into()),
-        };
-        host.is_shared(peer, known)
+    fn is_for_clusters(&self, _: &Host, _: &AuthenticatedPeer) -> bool {
+        true
+    }
+
+    fn known_namespace(&self, host: &Host) -> Option<Arc<Namespace>> {
+        if self.id.is_empty() {
+            host.registry.by_name(&self.namespace.as_str().into())
+        } else {
+            host.registry.by_id(&self.id.as_str().into())
+        }
     }
 
     async fn serve(self, host: &Host) -> Result<DescribeNamespaceResponse, Status> {
@@ -108,6 +112,14 @@ impl ServeHere for DescribeNamespaceRequest {
 
 impl ServeHere for ListNamespacesRequest {
     async fn serve(self, host: &Host) -> Result<ListNamespacesResponse, Status> {
+        self.serve_for(host, Request::new(())).await
+    }
+
+    async fn serve_for(
+        self,
+        host: &Host,
+        caller: Request<()>,
+    ) -> Result<ListNamespacesResponse, Status> {
         let size = if self.page_size <= 0 {
             PAGE
         } else {
@@ -128,7 +140,9 @@ impl ServeHere for ListNamespacesRequest {
             _ => String::new(),
         };
         let deleted_too = self.namespace_filter.is_some_and(|f| f.include_deleted);
-        let shown = page.iter().filter(|n| deleted_too || !n.is_deleted());
+        let cluster = host.other_cluster(&caller);
+        let shown = (page.iter())
+            .filter(|n| (deleted_too || !n.is_deleted()) && host.check_peer(cluster, n).is_ok());
         Ok(ListNamespacesResponse {
             namespaces: shown.map(|n| described(host, n)).collect(),
             next_page_token: next.into(),

@@ -30,3 +30,4 @@ mod terminal;
 mod unreachable_active;
 mod up;
 mod usage;
+mod witness;

@@ -69,14 +69,17 @@ impl Served {
             plain::turn_away(&mut socket).await?;
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
             let config = tls.config_for(begun.client_hello().server_name());
-            let config = config
+            let (config, issuers) = config
                 .ok_or_else(|| io::Error::other("no valid certificate has been loaded yet"))?;
-            begun.into_stream(config).await
+            io::Result::Ok((begun.into_stream(config).await?, issuers))
         };
         match tokio::time::timeout(options.handshake_timeout, accepting).await {
-            Ok(Ok(secured)) => {
+            Ok(Ok((secured, issuers))) => {
                 let shown = secured.get_ref().1.peer_certificates();
-                let shown = shown.map(|shown| ShownCertificates(shown.into()));
+                let shown = shown.map(|chain| ShownCertificates {
+                    chain: chain.into(),
+                    issuers,
+                });
                 self.calls(Box::new(secured), peer, shown, &options).await
             }
             Ok(Err(error)) => {

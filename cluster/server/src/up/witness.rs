@@ -41,7 +41,14 @@ pub(super) async fn start(args: &UpArgs, env: &Env) -> anyhow::Result<Tasks> {
         true => Options::ephemeral(),
         false => Options::sqlite(args.data.join("witness.sqlite")),
     };
-    crate::witness::start(env, address(args), database, tls).await
+    crate::witness::start(
+        env,
+        address(args),
+        database,
+        tls,
+        replication_witness::Clients::All,
+    )
+    .await
 }
 
 /// Returns when automatic failover is armed. `channel` leads to the active cluster.

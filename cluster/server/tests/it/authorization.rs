@@ -113,6 +113,7 @@ pub fn options(issuer: &Issuer, folder: &std::path::Path) -> Options {
         issuer: Some(ISSUER.to_owned()),
         header: "authorization".to_owned(),
         certificates: Vec::new(),
+        cluster_issuer: None,
     }
 }
 

@@ -285,10 +285,10 @@ async fn a_read_role_gives_a_cluster_no_further_rpc_of_meridian() {
     let dir = folder.path();
     let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
     let mut certificates = operators().certificates;
-    certificates.push(cluster_authorization::CertificateRule {
-        name: "east".parse().unwrap(),
-        permissions: vec!["temporal-system:read".to_owned()],
-    });
+    certificates.push(cluster_authorization::CertificateRule::new(
+        "east".parse().unwrap(),
+        vec!["temporal-system:read".to_owned()],
+    ));
     let authorization = Some(Options {
         certificates,
         ..options(&issuer, dir)

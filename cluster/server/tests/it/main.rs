@@ -21,6 +21,7 @@ mod failovers;
 mod history_hosts;
 mod hostile_peer;
 mod http;
+mod identities;
 mod impostor;
 mod key_sets;
 mod monitoring;

@@ -60,11 +60,12 @@ pub fn operators() -> Options {
         permissions_pattern: None,
         audience: None,
         issuer: None,
+        cluster_issuer: None,
         header: "authorization".to_owned(),
-        certificates: vec![CertificateRule {
-            name: "operator".parse().unwrap(),
-            permissions: vec!["temporal-system:admin".to_owned()],
-        }],
+        certificates: vec![CertificateRule::new(
+            "operator".parse().unwrap(),
+            vec!["temporal-system:admin".to_owned()],
+        )],
     }
 }
 
@@ -90,7 +91,7 @@ pub async fn channel(source: Source, to: &Cluster) -> Channel {
     cluster::channel(&to.address, security)
 }
 
-async fn start(channel: &Channel, namespace: &str) -> Result<(), Status> {
+pub async fn start(channel: &Channel, namespace: &str) -> Result<(), Status> {
     let request = api::StartWorkflowExecutionRequest {
         namespace: namespace.into(),
         ..start_request(&Random::system().uuid().to_string())
@@ -101,7 +102,7 @@ async fn start(channel: &Channel, namespace: &str) -> Result<(), Status> {
 }
 
 /// Asks for namespaces, claiming to be a cluster.
-async fn pull(channel: &Channel, cluster: &str) -> Result<(), Status> {
+pub async fn pull(channel: &Channel, cluster: &str) -> Result<(), Status> {
     let request = GetNamespaceReplicationMessagesRequest {
         last_retrieved_message_id: -1,
         last_processed_message_id: -1,
@@ -145,7 +146,7 @@ async fn stream_on_link(channel: &Channel, number: i32) -> Result<(), Status> {
 }
 
 #[track_caller]
-fn denied(refused: Result<(), Status>, words: &[&str]) {
+pub fn denied(refused: Result<(), Status>, words: &[&str]) {
     let refused = refused.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
     for word in words {

@@ -29,8 +29,13 @@ persistence: {{- toYaml $persistence | nindent 2 }}
 certFile: /etc/meridian/{{ . }}/tls.crt, keyFile: /etc/meridian/{{ . }}/tls.key
 {{- end }}
 
+{{/* These take a group's name and its values. */}}
+{{- define "meridian.revocationList" -}}
+{{ if (last .).revocationList }}, crlFiles: [/etc/meridian/{{ first . }}/ca.crl]{{ end }}
+{{- end }}
+
 {{- define "meridian.mutualTls" -}}
-{ {{ include "meridian.keyPair" . }}, requireClientAuth: true, clientCaFiles: [/etc/meridian/{{ . }}/ca.crt] }
+{ {{ include "meridian.keyPair" (first .) }}, requireClientAuth: true, clientCaFiles: [/etc/meridian/{{ first . }}/ca.crt]{{ include "meridian.revocationList" . }} }
 {{- end }}
 
 {{/* Takes the root context, or its Values and `isConsole`. */}}
@@ -50,15 +55,15 @@ global:
   tls:
     {{- if $server.tls.internode }}
     internode:
-      server: {{ include "meridian.mutualTls" "internode" }}
+      server: {{ include "meridian.mutualTls" (list "internode" $server.tls.internode) }}
       client: { serverName: internode, rootCaFiles: [/etc/meridian/internode/ca.crt] }
     {{- end }}
     {{- if $isConsole }}
     frontend:
-      server: {{ include "meridian.mutualTls" "peer" }}
+      server: {{ include "meridian.mutualTls" (list "peer" $server.tls.peer) }}
     {{- else if $server.tls.frontend.requireClientAuth }}
     frontend:
-      server: {{ include "meridian.mutualTls" "frontend" }}
+      server: {{ include "meridian.mutualTls" (list "frontend" $server.tls.frontend) }}
     {{- else if $server.tls.frontend }}
     frontend:
       server: { {{ include "meridian.keyPair" "frontend" }} }
@@ -66,11 +71,11 @@ global:
     {{- if $server.tls.peer }}
     {{- if not $isConsole }}
     peer:
-      server: {{ include "meridian.mutualTls" "peer" }}
+      server: {{ include "meridian.mutualTls" (list "peer" $server.tls.peer) }}
     {{- end }}
     remoteClusters:
       "*":
-        client: { {{ include "meridian.keyPair" "peer" }}, rootCaFiles: [/etc/meridian/peer/ca.crt] }
+        client: { {{ include "meridian.keyPair" "peer" }}, rootCaFiles: [/etc/meridian/peer/ca.crt]{{ include "meridian.revocationList" (list "peer" $server.tls.peer) }} }
     {{- end }}
 services:
   frontend:

@@ -13,10 +13,11 @@ global:
         certFile: @name@.pem
         keyFile: @name@.key
         clientCaFiles: [client-cas.pem]
+        crlFiles: [ca.crl, clients.crl]
         requireClientAuth: true
     remoteClusters:
       "*":
-        client: { certFile: @name@.pem, keyFile: @name@.key, rootCaFiles: [ca.pem] }
+        client: { certFile: @name@.pem, keyFile: @name@.key, rootCaFiles: [ca.pem], crlFiles: [ca.crl] }
   authorization:
     @authorization@
 # The other services listen on loopback only.

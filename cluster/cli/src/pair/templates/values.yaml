@@ -20,7 +20,7 @@ server:
       clusterInformation:
         "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:7233" }
   tls:
-    frontend: { secretName: @name@-frontend-tls, requireClientAuth: true }
-    peer: { secretName: @name@-peer-tls }
+    frontend: { secretName: @name@-frontend-tls, requireClientAuth: true, revocationList: true }
+    peer: { secretName: @name@-peer-tls, revocationList: true }
     internode: { secretName: @name@-internode-tls }
   dynamicConfig: { @settings@ }

@@ -24,7 +24,11 @@ async fn armed(options: &str) -> Sites {
     let listener = listener.await.unwrap();
     // The client must skip the first member.
     let address = format!("'no-port,{}'", listener.address());
-    let routes = replication_witness::routes(MemoryStore::new().store().record, 1);
+    let routes = replication_witness::routes(
+        MemoryStore::new().store().record,
+        1,
+        replication_witness::Clients::All,
+    );
     listener.serve(&witness, "witness", routes);
     let (folder, webhook) = (tempfile::tempdir().unwrap(), listen_on_free_port().await);
     let secret = folder.path().join("secret");
