@@ -40,8 +40,9 @@ pub use manager::{ChangeNote, Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use namespaces_keys::{
-    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, DatabasePair, DurabilityRequest, PhaseRecord, Policy,
-    RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
+    AUTOMATIC_FAILOVER_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, DatabasePair, DurabilityRequest,
+    KeyRequest, KeyRoles, PhaseRecord, Policy, RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY,
+    SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
 };
 pub use pause::Pause;
 pub use reconnect_timeout::{ReconnectTimeout, ReconnectWindow};

@@ -75,7 +75,7 @@ pub(crate) fn check(
             after.name
         )));
     }
-    let is_outdated = |name: &&ClusterName| format_level(topology, name) < Some(FormatLevel::V6);
+    let is_outdated = |name: &&ClusterName| topology.format_level(name) < Some(FormatLevel::V6);
     match after.clusters.iter().find(is_outdated) {
         Some(cluster) => Err(Refusal::Precondition(format!(
             "cluster {cluster} would ignore the worker reconnect timeout of namespace {}, because it \
@@ -83,16 +83,6 @@ pub(crate) fn check(
             after.name
         ))),
         None => Ok(()),
-    }
-}
-
-/// Returns `None` for a Temporal cluster, and for a peer that has not responded yet.
-fn format_level(topology: &Topology, name: &ClusterName) -> Option<FormatLevel> {
-    let cluster = topology.clusters.get(name)?;
-    if *name == topology.current {
-        cluster.format_level
-    } else {
-        Some(cluster.release.as_ref()?.format_level)
     }
 }
 

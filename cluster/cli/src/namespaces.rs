@@ -14,6 +14,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, Subcommand};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
+use namespaces_keys::KeyRoles;
+use proto_ids::FormatLevel;
 use proto_messages::temporal::api::{
     enums::v1::{NamespaceState, ReplicationState},
     replication::v1::ClusterReplicationConfig,
@@ -22,6 +24,7 @@ use proto_messages::temporal::api::{
         RegisterNamespaceRequest,
     },
 };
+use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use serde::Serialize;
 
 use crate::{Format, GlobalArgs, connect::Server, output};
@@ -39,7 +42,7 @@ pub enum NamespaceCommand {
     Describe(OneArgs),
     /// Register a namespace. A namespace with several clusters is global (replicated).
     Register(RegisterArgs),
-    /// Set the clusters that a namespace is replicated to, its durability, or its worker reconnect timeout.
+    /// Set the clusters that a namespace is replicated to, or its failover settings; or rotate its callback key.
     ///
     /// A cluster that is added also receives the existing workflows (backfill). Point --address at
     /// the namespace's active cluster.
@@ -139,6 +142,9 @@ struct Shown {
     sync_standby: Option<String>,
     /// Such as `5s`; unset if it is off.
     worker_reconnect_timeout: Option<String>,
+    /// The id of the key that signs Nexus callback tokens; unset if it has never been rotated.
+    callback_key: Option<String>,
+    retired_callback_keys: usize,
     retention_days: f64,
     description: String,
 }
@@ -239,10 +245,33 @@ pub(crate) async fn described(
         .into_inner())
 }
 
+/// Fails unless the server knows the key that `flag` sets. An older one would store and ignore it.
+async fn require_0_6(server: &Server, flag: &str) -> anyhow::Result<()> {
+    let mut admin = server.admin();
+    let described = admin.describe_cluster(DescribeClusterRequest::default());
+    let described = described
+        .await
+        .context(server.cannot("describe the cluster"))?;
+    anyhow::ensure!(
+        Some(FormatLevel::V6) <= FormatLevel::new(described.get_ref().format_level),
+        "{flag} needs Meridian 0.6.0 or later on every host of the cluster"
+    );
+    Ok(())
+}
+
 /// Prints the namespace as it is now.
 async fn show(server: &Server, namespace: &str, output: Format) -> anyhow::Result<ExitCode> {
     let shown = Shown::from(described(server, namespace).await?);
-    output.print(&shown, |s| rows(std::slice::from_ref(s)))?;
+    output.print(&shown, |shown| {
+        let mut lines = rows(std::slice::from_ref(shown));
+        if let Some(key) = &shown.callback_key {
+            lines.push(format!(
+                "callback key {key}, {} retired",
+                shown.retired_callback_keys
+            ));
+        }
+        lines
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -295,6 +324,7 @@ impl From<DescribeNamespaceResponse> for Shown {
         let info = d.namespace_info.unwrap_or_default();
         let replication = d.replication_config.unwrap_or_default();
         let retention = d.config.and_then(|c| c.workflow_execution_retention_ttl);
+        let keys = KeyRoles::read(&info.data);
         let sync = durability::Described::of(&info.data, &replication.active_cluster_name);
         Self {
             durability: if sync.phase.is_some() {
@@ -305,6 +335,8 @@ impl From<DescribeNamespaceResponse> for Shown {
             sync_phase: sync.phase.map(|phase| phase.name().to_owned()),
             sync_standby: sync.standby,
             worker_reconnect_timeout: reconnect_timeout::described(&info.data),
+            retired_callback_keys: keys.retired.len(),
+            callback_key: keys.signing,
             name: info.name,
             id: info.id,
             state: match NamespaceState::try_from(info.state) {

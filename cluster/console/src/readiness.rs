@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use namespaces_keys::{ReconnectSetting, SyncPhase};
+use namespaces_keys::{KeyRoles, ReconnectSetting, SyncPhase};
 use proto_failover::meridian::failover::v1::{LossWindow, Readiness, ReadinessState, Verdict};
 use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceResponse;
 use proto_replication::meridian::replication::v1::{Verification, verification::State};
@@ -28,6 +28,7 @@ pub(crate) struct Namespace {
     pub sync_phase: Option<SyncPhase>,
     /// Set if the attempts of workers that do not reconnect after a takeover time out.
     pub worker_reconnect_timeout: Option<Duration>,
+    pub callback_keys: KeyRoles,
 }
 
 /// The state of one standby of a namespace.
@@ -51,6 +52,7 @@ impl From<DescribeNamespaceResponse> for Namespace {
         Self {
             sync_phase: SyncPhase::described(&info.data),
             worker_reconnect_timeout: ReconnectSetting::timeout(&info.data),
+            callback_keys: KeyRoles::read(&info.data),
             name: info.name,
             id: info.id,
             standbys: clusters.filter(|cluster| *cluster != active).collect(),

@@ -146,10 +146,8 @@ impl Serve for CompleteNexusOperationRequest {
         if run.namespace_id != call.namespace.id {
             return Err(invalid_token());
         }
-        token.verify(
-            host.clusters
-                .enforced_callback_keys(&call.namespace, &host.settings),
-        )?;
+        host.clusters
+            .verify_callback(&call.namespace, &host.settings, &token)?;
         let mut completion = self
             .completion
             .ok_or_else(|| status::invalid_argument("Completion is not set."))?;

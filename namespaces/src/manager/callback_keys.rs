@@ -1,8 +1,9 @@
-//! Creates the callback keys of namespaces.
+//! Creates and rotates the callback keys of namespaces.
 
 use std::sync::Arc;
 
-use proto_ids::NamespaceId;
+use namespaces_keys::{CALLBACK_KEYS_KEY, KeyRequest};
+use proto_ids::{FormatLevel, NamespaceId};
 
 use super::{Changed, Manager, Request, Write};
 use crate::{
@@ -43,6 +44,42 @@ impl Manager {
             change.namespace.callback_keys = CallbackKeys::generate(&self.0.env.random);
         }
         change
+    }
+
+    /// Replaces a request in the data of `after` with its result. The pure rules cannot, because a
+    /// new key is random.
+    pub(super) fn complete_key_request(
+        &self,
+        before: &Namespace,
+        after: &mut Namespace,
+    ) -> Result<(), Refusal> {
+        let stored = before.data.get(CALLBACK_KEYS_KEY);
+        if after.data.get(CALLBACK_KEYS_KEY) == stored {
+            return Ok(());
+        }
+        let request = KeyRequest::read(&after.data).ok_or_else(|| {
+            Refusal::Invalid(format!(
+                "{CALLBACK_KEYS_KEY} can only be set to rotate or retire"
+            ))
+        })?;
+        let (name, topology) = (&after.name, self.0.clusters.topology());
+        // A standby may not have every key yet, and its change could overwrite a retirement.
+        if after.is_global && !after.is_active_in(&topology.current) {
+            return Err(Refusal::Precondition(format!(
+                "the callback keys of namespace {name} can be changed only in its active cluster {}",
+                after.active_cluster
+            )));
+        }
+        let is_outdated = |cluster: &&_| topology.format_level(cluster) < Some(FormatLevel::V6);
+        if let Some(cluster) = after.clusters.iter().find(is_outdated) {
+            return Err(Refusal::Precondition(format!(
+                "cluster {cluster} would keep using the old callback keys of namespace {name}, \
+                 because it is not known to run Meridian 0.6.0 or later on every host"
+            )));
+        }
+        let stored = stored.cloned().unwrap_or_default();
+        after.data.insert(CALLBACK_KEYS_KEY.to_owned(), stored);
+        after.change_callback_keys(request, &self.0.env.random)
     }
 
     fn needs_callback_key(&self, namespace: &Namespace) -> bool {

@@ -24,12 +24,14 @@ impl Manager {
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
         let before = self.stored(name).await?;
-        let change = rules::update(&self.0.clusters.topology(), &before, wanted.clone(), stamp)?;
+        let mut change =
+            rules::update(&self.0.clusters.topology(), &before, wanted.clone(), stamp)?;
         self.check_new_clusters(&before, change.as_ref())?;
-        if let Some(after) = change.as_ref().map(|change| &change.namespace) {
+        if let Some(after) = change.as_mut().map(|change| &mut change.namespace) {
             // Before the witness, which a refused change must not reach.
             self.authority().check(Some(&before), after)?;
             self.check_synchronous(Some(&before), after)?;
+            self.complete_key_request(&before, after)?;
             if before.needs_revocation(after) && !wanted.has_witness_consent {
                 let witness = self.0.witness.get();
                 let missing = || Refusal::Precondition("this process has no witness".to_owned());

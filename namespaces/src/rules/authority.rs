@@ -6,12 +6,13 @@
 use std::fmt;
 
 use crate::{
-    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY,
-    SYNC_PHASE_KEY, error::Refusal, namespace::Namespace,
+    AUTOMATIC_FAILOVER_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, RECONNECT_TIMEOUT_KEY,
+    REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, error::Refusal, namespace::Namespace,
 };
 
 /// The keys of a namespace's data that are not the tenant's.
-pub(crate) const PROTECTED_KEYS: [&str; 5] = [
+pub(crate) const PROTECTED_KEYS: [&str; 6] = [
+    CALLBACK_KEYS_KEY,
     DURABILITY_KEY,
     SYNC_PHASE_KEY,
     AUTOMATIC_FAILOVER_KEY,
@@ -176,6 +177,7 @@ mod tests {
             let set =
                 |key: &str| allowed(before, |n| drop(n.data.insert(key.into(), "new".into())));
             for key in [
+                CALLBACK_KEYS_KEY,
                 DURABILITY_KEY,
                 SYNC_PHASE_KEY,
                 AUTOMATIC_FAILOVER_KEY,

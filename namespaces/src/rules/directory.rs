@@ -51,6 +51,16 @@ pub struct Topology {
 }
 
 impl Topology {
+    /// Returns `None` for a Temporal cluster, and for a peer that has not responded yet.
+    pub(crate) fn format_level(&self, name: &ClusterName) -> Option<proto_ids::FormatLevel> {
+        let cluster = self.clusters.get(name)?;
+        if *name == self.current {
+            cluster.format_level
+        } else {
+            Some(cluster.release.as_ref()?.format_level)
+        }
+    }
+
     /// The cluster that somebody speaks for, when no cluster they speak for has to do with the namespace: it neither
     /// lives there nor is that cluster this one. None for those who speak for no cluster at all.
     pub fn stranger_to(

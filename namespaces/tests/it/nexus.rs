@@ -2,6 +2,8 @@
 
 use proto_ids::{FormatLevel, Release};
 
+use namespaces::{KeyRequest, KeyRoles};
+
 use super::*;
 
 /// `orders` is shared by west and east, `billing` by west and north; `payroll` is local to west.
@@ -92,10 +94,23 @@ impl Cluster {
     }
 
     async fn upgrade(&self) {
-        let raised = self
-            .clusters
-            .raise_format_level(async { Some(FormatLevel::V3) });
+        self.upgrade_to(FormatLevel::V3).await;
+    }
+
+    async fn upgrade_to(&self, level: FormatLevel) {
+        let raised = self.clusters.raise_format_level(async { Some(level) });
         raised.await.unwrap();
+    }
+
+    async fn change_keys(&self, request: KeyRequest) -> Result<(), Refusal> {
+        let update = Update {
+            data: request.to_data(),
+            ..Default::default()
+        };
+        self.manager
+            .update(&"orders".into(), update)
+            .await
+            .map(drop)
     }
 
     async fn learn_of_upgrade(&self, peer: &str) {
@@ -217,6 +232,49 @@ async fn callback_keys_appear_after_an_upgrade_and_reach_only_the_clusters_of_th
         };
         assert!(namespace.nexus_endpoints.unwrap().callback_keys.is_empty());
     }
+}
+
+#[tokio::test]
+async fn rotations_in_both_clusters_converge_and_keep_both_keys_valid() {
+    let [west, east, _north] = three_clusters().await;
+    west.upgrade_to(FormatLevel::V6).await;
+    east.upgrade_to(FormatLevel::V6).await;
+    let refusal = west.change_keys(KeyRequest::Rotate).await.unwrap_err();
+    assert!(refusal.to_string().contains("cluster east"), "{refusal}");
+    for (cluster, peer) in [(&west, "east"), (&east, "west")] {
+        let release = Some(Release::unannounced(FormatLevel::V6));
+        let peer = peer.into();
+        cluster
+            .clusters
+            .record_release(&peer, release)
+            .await
+            .unwrap();
+    }
+    let refusal = east.change_keys(KeyRequest::Rotate).await.unwrap_err();
+    assert!(refusal.to_string().contains("active cluster"), "{refusal}");
+
+    super::deletion::take_over(&east).await;
+    for cluster in [&west, &east] {
+        cluster.change_keys(KeyRequest::Rotate).await.unwrap();
+    }
+    for _ in 0..2 {
+        pull(&west, &east, 0).await;
+        pull(&east, &west, 0).await;
+    }
+    let (theirs, ours) = (west.stored("orders").await, east.stored("orders").await);
+    assert_eq!(ours.callback_keys.as_slice().len(), 2);
+    assert_eq!(ours.callback_keys, theirs.callback_keys);
+    assert_eq!(ours.signing_key(), theirs.signing_key());
+    assert!(KeyRoles::read(&ours.data).retired.is_empty());
+
+    east.change_keys(KeyRequest::Retire).await.unwrap();
+    pull(&east, &west, 0).await;
+    assert_eq!(
+        KeyRoles::read(&west.stored("orders").await.data)
+            .retired
+            .len(),
+        1
+    );
 }
 
 #[tokio::test]

@@ -2,11 +2,8 @@
 
 use std::collections::HashMap;
 
-use anyhow::{Context, ensure};
 use clap::Args;
 use namespaces_keys::ReconnectSetting;
-use proto_ids::FormatLevel;
-use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 
 use crate::connect::Server;
 
@@ -41,20 +38,8 @@ impl ReconnectTimeoutArgs {
             return Ok(HashMap::new());
         };
         if setting != ReconnectSetting::Off {
-            ensure!(
-                is_supported(server).await?,
-                "--worker-reconnect-timeout needs Meridian 0.6.0 or later on every host of the cluster"
-            );
+            super::require_0_6(server, "--worker-reconnect-timeout").await?;
         }
         Ok(setting.to_data())
     }
-}
-
-async fn is_supported(server: &Server) -> anyhow::Result<bool> {
-    let mut admin = server.admin();
-    let described = admin
-        .describe_cluster(DescribeClusterRequest::default())
-        .await;
-    let described = described.context(server.cannot("describe the cluster"))?;
-    Ok(Some(FormatLevel::V6) <= FormatLevel::new(described.get_ref().format_level))
 }

@@ -176,6 +176,10 @@ fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
     if let Some(timeout) = namespace.worker_reconnect_timeout {
         settings += &format!("; worker reconnect timeout {}s", timeout.as_secs_f64());
     }
+    if let Some(key) = &namespace.callback_keys.signing {
+        let retired = namespace.callback_keys.retired.len();
+        settings += &format!("; callback key {key}, {retired} retired");
+    }
     let verified = replica
         .verification
         .filter(|result| result.verified_time.is_some());

@@ -36,7 +36,7 @@ impl Serve for StartNexusOperationExecutionRequest {
         let (endpoint_id, _) = endpoint.map_err(refusal::of_store)?.ok_or_else(|| {
             status::not_found(format!("could not find Nexus endpoint by name: {name}"))
         })?;
-        let key = call.namespace.callback_keys.as_slice().first();
+        let key = call.namespace.signing_key();
         let request_id = nexus::request_id(host.ids.make(), key.map(|key| key_id(key)).as_deref());
         let (run, operation) = standalone_operation::start(self);
         let operation = nexus::scheduled_event(operation, endpoint_id, request_id);

@@ -216,7 +216,7 @@ async fn tell_workflow(
     completion.operation_token = header("nexus-operation-token");
     let here = async {
         let (clusters, settings) = (&deps.outbound.clusters, &deps.outbound.settings);
-        token.verify(clusters.enforced_callback_keys(&namespace, settings))?;
+        clusters.verify_callback(&namespace, settings, &token)?;
         let request = internal::CompleteNexusOperationRequest {
             namespace_id: run.namespace_id.to_string(),
             execution: Some(poll::execution(run)),

@@ -218,8 +218,7 @@ impl Calling<'_> {
         }
         let namespace = self.deps.registry.by_id(&self.run.namespace_id);
         let namespace = namespace.ok_or(Outcome::Retry(LATER))?;
-        let keys = namespace.callback_keys.as_slice();
-        match (token.operation_key(keys).or(keys.first()), target) {
+        match (namespace.signing_key_for(&token), target) {
             (Some(key), Target::Worker(worker)) => token.sign(key, &worker.namespace),
             (Some(key), Target::External(_)) => token.sign(key, ""),
             // The key is in flight, or the worker service is about to create one.

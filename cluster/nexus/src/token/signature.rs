@@ -23,6 +23,11 @@ pub struct Signature {
 }
 
 impl Signature {
+    /// The id of the key that it claims to be made with.
+    pub fn key_id(&self) -> &str {
+        &self.key_id
+    }
+
     pub(super) fn to_json(&self) -> Json {
         json!([
             self.handler_namespace,

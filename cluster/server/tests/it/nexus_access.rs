@@ -4,11 +4,12 @@ use bytes::Bytes;
 use cluster_nexus::token::{self, CallbackToken};
 use cluster_rpc::web::WebClient;
 use cluster_runtime::network::SystemNetwork;
-use namespaces::{Namespace, rules::EndpointChange};
+use namespaces::{KeyRequest, Namespace, rules::EndpointChange};
 use proto_messages::temporal::api::{
     command::v1::{Command, ScheduleNexusOperationCommandAttributes, command::Attributes},
     common::v1::{Callback, WorkflowExecution, callback},
     enums::v1::{CallbackState, CommandType},
+    namespace::v1::UpdateNamespaceInfo,
     nexus::v1::{self as nexus, endpoint_target},
     taskqueue::v1::TaskQueue,
     update::v1 as update,
@@ -217,6 +218,20 @@ impl Site {
         Ok(state().await)
     }
 
+    async fn change_keys(&self, permission: &str, request: KeyRequest) -> Result<(), Code> {
+        let update = api::UpdateNamespaceRequest {
+            namespace: "orders".into(),
+            update_info: Some(UpdateNamespaceInfo {
+                data: request.to_data(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let update = by(&self.issuer.with(&[permission]), update);
+        let updated = self.cluster.workflows().update_namespace(update).await;
+        updated.map(drop).map_err(|status| status.code())
+    }
+
     async fn pending(&self) -> usize {
         self.describe("orders", "caller")
             .await
@@ -314,6 +329,69 @@ async fn an_operation_completes_after_release_0_2_0_dropped_its_key() {
         (Ok(CallbackState::Succeeded), 0)
     );
     stop([site.cluster]).await;
+}
+
+#[tokio::test]
+async fn a_token_outlives_a_rotation_of_its_key() {
+    let site = Site::new(&[]).await;
+    let (_, token) = site.schedule(&[]).await;
+    let by_tenant = site.change_keys("orders:admin", KeyRequest::Rotate).await;
+    assert_eq!(by_tenant, Err(Code::PermissionDenied));
+    let admin = "temporal-system:admin";
+    let too_early = site.change_keys(admin, KeyRequest::Retire).await;
+    assert_eq!(too_early, Err(Code::FailedPrecondition));
+    site.change_keys(admin, KeyRequest::Rotate).await.unwrap();
+
+    let ended = site.call_back("bank", "bank:read", &token).await;
+    assert_eq!(
+        (ended, site.pending().await),
+        (Ok(CallbackState::Succeeded), 0)
+    );
+    stop([site.cluster]).await;
+}
+
+#[tokio::test]
+async fn a_retired_key_completes_neither_old_nor_new_operations() {
+    for is_scheduled_before in [true, false] {
+        let site = Site::new(&[]).await;
+        let orders = site.cluster.node.manager().get(&"orders".into()).await;
+        let old_key = orders.unwrap().signing_key().unwrap().clone();
+        let mut token = None;
+        if is_scheduled_before {
+            token = Some(site.schedule(&[]).await.1);
+        }
+        for request in [KeyRequest::Rotate, KeyRequest::Retire, KeyRequest::Rotate] {
+            site.change_keys("temporal-system:admin", request)
+                .await
+                .unwrap();
+        }
+        let token = match token {
+            Some(token) => token,
+            None => site.schedule(&[]).await.1,
+        };
+
+        let mut forged = token.clone();
+        forged.sign(&old_key, "bank");
+        let unsigned = CallbackToken {
+            signature: None,
+            ..token.clone()
+        };
+        for rejected in [forged, unsigned] {
+            let ended = site.call_back("bank", "bank:read", &rejected).await;
+            assert_eq!(
+                (ended, site.pending().await),
+                (Ok(CallbackState::Failed), 1)
+            );
+        }
+        if !is_scheduled_before {
+            let ended = site.call_back("bank", "bank:read", &token).await;
+            assert_eq!(
+                (ended, site.pending().await),
+                (Ok(CallbackState::Succeeded), 0)
+            );
+        }
+        stop([site.cluster]).await;
+    }
 }
 
 #[tokio::test]

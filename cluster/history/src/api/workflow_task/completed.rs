@@ -95,7 +95,8 @@ pub async fn completed(
         let wider = (!other_namespaces.is_empty() || !nexus_endpoints.is_empty()).then(|| Limits {
             other_namespaces,
             nexus_endpoints,
-            callback_key_id: (namespace.callback_keys.as_slice().first())
+            callback_key_id: namespace
+                .signing_key()
                 .filter(|_| engine.deps.clusters.all_sign_callbacks(&namespace))
                 .map(|key| cluster_nexus::token::key_id(key)),
             ..ctx.limits.clone()
