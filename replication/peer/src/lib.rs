@@ -12,7 +12,6 @@
 //! - [`dlq`]: the dead-letter queues of replication tasks.
 //! - [`replaced`]: the copies of runs that repairs replaced.
 //! - [`ledger`]: what became of the writes that forced failovers left behind.
-//! - [`pause`]: whether a namespace's replication is paused.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
