@@ -74,7 +74,7 @@ pub(super) async fn message(
         }
         TaskKind::SyncActivity { scheduled_event_id } => {
             let found = shard
-                .read(&row.run, |run| {
+                .read_stored(&row.run, |run| {
                     let activity = run.activities.get(scheduled_event_id)?;
                     // Also for a closed run, which still describes its pending activities.
                     Some(activity_attributes(run, activity))

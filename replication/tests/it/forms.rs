@@ -152,6 +152,53 @@ async fn begin_activity(world: &World) {
 }
 
 #[tokio::test]
+async fn a_start_is_stored_before_an_earlier_task_sends_it() {
+    simulate();
+    let world = World::new(1, 1).await;
+    let west = &world.west;
+    west.start("wf", RUN).await;
+    west.start_task("wf", RUN, 2).await;
+    west.complete_task("wf", RUN, 3, vec![schedule_activity("a")])
+        .await;
+    let (shard, run) = (west.shard("wf").await, key("wf", RUN));
+    let resend = async |txn: &mut cluster_shard::Txn| {
+        txn.peek(&run.run_id).await?;
+        let task = cluster_core::Task {
+            version: 1.into(),
+            fire_at: None,
+            kind: cluster_core::TaskKind::SyncActivity {
+                scheduled_event_id: 5.into(),
+            },
+        };
+        txn.add_tasks(&run.run_id, vec![task])
+    };
+    shard
+        .replicate(&run.namespace_id, &run.workflow_id, resend)
+        .await
+        .unwrap();
+    let store = west.rows.store().execution;
+    let stored = async || store.run_load(shard.id(), &run).await.unwrap();
+    let before = stored().await;
+    let start = StartActivity {
+        scheduled_event_id: 5.into(),
+        attempt: 1,
+        stamp: 0,
+        request_id: "poll".to_owned(),
+        identity: "worker".to_owned(),
+    };
+    west.ask(&run, start).await;
+    assert!(stored().await == before, "the start is write-behind");
+
+    let tasks = Stream::all(west, &world.east).await;
+
+    assert!(format!("{tasks:?}").contains("started_time: Some"));
+    assert!(
+        stored().await != before,
+        "a crash would leave the standby ahead"
+    );
+}
+
+#[tokio::test]
 async fn activity_state_that_overtakes_a_third_clusters_events_fetches_the_run() {
     simulate();
     for (version, expected) in [(3, Some(true)), (1, None)] {
