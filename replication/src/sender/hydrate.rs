@@ -73,6 +73,8 @@ pub(super) async fn message(
             .or(Some((when_gone, None)))
         }
         TaskKind::SyncActivity { scheduled_event_id } => {
+            // The activity may have started since this task. If this cluster lost that write-behind
+            // start after sending it, the standby would stay ahead.
             let found = shard
                 .read_stored(&row.run, |run| {
                     let activity = run.activities.get(scheduled_event_id)?;
