@@ -355,8 +355,10 @@ impl<'a> Stored<'a> {
             let is_kept = || all.iter().any(|s| s.keeps(&run.key, sent, reader));
             let is_held = || all.iter().any(|s| s.holds(&run.key, sent, reader));
             let is_kept = || reader.letters.contains(&run.key) || is_kept() || is_held();
-            // It is from a backup, or its deletion is among the dead letters.
-            let is_behind = self.cluster.is_incomplete || self.letters.contains(&run.key);
+            // It is from a backup, or its deletion is among the dead letters. A restored third
+            // cluster may also have sent it here again, or lost its deletion's task.
+            let is_behind =
+                all.iter().any(|s| s.cluster.is_incomplete) || self.letters.contains(&run.key);
             let is_left_over = is_behind && reader.deleted.contains(&run.key);
             let is_deleted = || is_left_over || all.iter().any(|s| s.deletes(&run.key));
             let name = reader.cluster.name;

@@ -129,8 +129,14 @@ impl<'a> Beats<'a> {
             .await;
         let mut reported = 0;
         while !self.attempt(&mut reported).await {}
-        self.answer_task(complete(), EventType::WorkflowExecutionCompleted)
-            .await;
+        loop {
+            match self.try_answer(&complete()).await {
+                Ok(true) => return,
+                Ok(false) if self.needs_no_final_task().await => return,
+                Ok(false) => {}
+                Err(_) => tokio::time::sleep(AGAIN).await,
+            }
+        }
     }
 
     /// Answers the next workflow task, again and again until the command has led to its event.
@@ -138,7 +144,7 @@ impl<'a> Beats<'a> {
         loop {
             match self.try_answer(&command).await {
                 Ok(true) => return,
-                Ok(false) if self.has(event).await => return,
+                Ok(false) if self.has(event).await || self.is_gone().await => return,
                 Ok(false) => {}
                 Err(_) => tokio::time::sleep(AGAIN).await,
             }
@@ -154,6 +160,20 @@ impl<'a> Beats<'a> {
     async fn find(&self, kind: EventType) -> Option<bool> {
         let events = self.client.history(self.id, "", Whose::Any).await.ok()?;
         Some(events.iter().any(|event| event.event_type() == kind))
+    }
+
+    /// Whether the workflow has ended or is gone, or a forced failover has taken back the activity's
+    /// result. In the last case, [`Self::end_again`] finishes it.
+    async fn needs_no_final_task(&self) -> bool {
+        self.has(EventType::WorkflowExecutionCompleted).await
+            || self.is_gone().await
+            || self.find(EventType::ActivityTaskCompleted).await == Some(false)
+    }
+
+    /// Whether a forced failover has lost the whole workflow, with a cluster that may never return.
+    async fn is_gone(&self) -> bool {
+        let history = self.client.history(self.id, "", Whose::Any).await;
+        history.is_err_and(|status| status.code() == Code::NotFound)
     }
 
     async fn try_answer(&self, command: &Command) -> Result<bool, Status> {
@@ -180,7 +200,7 @@ impl<'a> Beats<'a> {
         answered.await.map(|_| true)
     }
 
-    /// Takes the next attempt, reports, and falls silent or completes it. Whether it is completed.
+    /// Takes the next attempt, reports, and falls silent or completes it. Whether no attempt is left.
     async fn attempt(&self, reported: &mut u64) -> bool {
         let poll = PollActivityTaskQueueRequest {
             namespace: self.client.namespace().to_owned(),
@@ -202,7 +222,7 @@ impl<'a> Beats<'a> {
             if self.find(scheduled).await == Some(false) {
                 self.answer_task(schedule(self.id), scheduled).await;
             }
-            return self.has(EventType::ActivityTaskCompleted).await;
+            return self.has(EventType::ActivityTaskCompleted).await || self.is_gone().await;
         }
         let run = task.workflow_execution.clone().unwrap_or_default().run_id;
         let scheduled = task.scheduled_time.unwrap_or_default();
