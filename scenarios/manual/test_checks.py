@@ -51,13 +51,14 @@ class Checks(unittest.TestCase):
         (self.folder / "docs/a.md").write_text("# One `two`, three\n## Same\n## Same\n```\n# code\n[x](gone.md)\n```\n")
         (self.folder / "README.md").write_text(
             "[a](docs/a.md#one-two-three) [b](docs/a.md#same-1) [c](docs) `[d](gone.md)` [e](https://example.com)\n"
-            "[f](gone.md)\n[g](docs/a.md#code)\n![h\ni](untracked.png)\n\n[j]: #nowhere\n"
+            "[f](gone.md)\n[g](docs/a.md#code)\n![h\ni](ignored.png)\n\n[j]: #nowhere\n"
         )
         (self.folder / "a.rs").write_text(
             '// "docs/gone.md"\nf(\'"\', "http://x, docs/a.md");\ng("see \\\n docs/gone.md");\nr#"" docs/b.md"#;\n'
         )
         subprocess.run("git init -q . && git add .", shell=True, cwd=self.folder, check=True)
-        (self.folder / "untracked.png").touch()
+        (self.folder / ".gitignore").write_text("ignored.png\n")
+        (self.folder / "ignored.png").touch()
         passed, faults = links.check(self.folder)
         self.assertEqual(passed, 4)
         self.assertEqual(
