@@ -39,6 +39,8 @@ pub(crate) struct Material {
     pub(crate) expiries: Vec<Expiry>,
     /// The CAs that are not trusted because they are outside their validity period.
     pub(crate) ignored: Vec<CertError>,
+    /// The revocation lists that probably do not have the intended effect.
+    pub(crate) warnings: Vec<String>,
     /// When the next CA expires or becomes valid, in seconds since the Unix epoch.
     pub(crate) changes_at: Option<i64>,
 }
@@ -80,10 +82,12 @@ impl Material {
     ) -> Result<Self, CertError> {
         let mut material = Self::with_authorities(source, content, now)?;
         for (file, pem) in source.revoked.iter().zip(&content.revoked) {
-            material
-                .trust
-                .revoked
-                .extend(parse_revoked(file.place(), pem)?);
+            for list in parse_revoked(file.place(), pem)? {
+                let problem = material.trust.problem_of_list(&list);
+                let place = file.place().display();
+                (material.warnings).extend(problem.map(|problem| format!("{place}: {problem}")));
+                material.trust.revoked.push(list);
+            }
         }
         if let (Some(files), Some((chain, key))) = (&source.identity, &content.identity) {
             let file = files.certificate.place();
@@ -131,6 +135,7 @@ impl Material {
             trust,
             expiries,
             ignored,
+            warnings: Vec::new(),
             changes_at: changes
                 .into_iter()
                 .filter(|at| *at > unix_seconds(now))

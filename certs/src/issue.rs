@@ -196,10 +196,38 @@ pub fn issue(dir: &Path, leaf: &Leaf) -> Result<Issued, CertError> {
     set_validity(&mut params, from, until);
     let key = KeyPair::generate().map_err(refused)?;
     let certificate = params.signed_by(&key, &issuer).map_err(refused)?;
+    keep_replaced(dir, &leaf.cluster, &files.certificate)?;
     // A reader between the two writes sees a pair that does not fit, refuses it and looks again.
     write_whole(&files.key, key.serialize_pem().as_bytes(), PRIVATE)?;
     write_whole(&files.certificate, certificate.pem().as_bytes(), PUBLIC)?;
     Ok(files)
+}
+
+/// The file with the holder's earlier certificates. They stay valid until they expire, so a
+/// revocation must name them too.
+pub(crate) fn replaced_file(dir: &Path, holder: &str) -> PathBuf {
+    dir.join("replaced").join(format!("{holder}.pem"))
+}
+
+/// Adds the holder's certificate, if it has a readable one, to its [`replaced_file`].
+fn keep_replaced(dir: &Path, holder: &str, current: &Path) -> Result<(), CertError> {
+    let pem = read_if_present(current)?;
+    if parse_certificates(current, &pem).is_err() {
+        return Ok(());
+    }
+    let file = replaced_file(dir, holder);
+    let folder = dir.join("replaced");
+    fs::create_dir_all(&folder).map_err(|e| CertError::write(&folder, e))?;
+    let all = [read_if_present(&file)?, pem].join(&b'\n');
+    write_whole(&file, &all, PUBLIC)
+}
+
+/// Returns no bytes for a missing file.
+pub(crate) fn read_if_present(file: &Path) -> Result<Vec<u8>, CertError> {
+    match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|e| CertError::read(file, e)),
+    }
 }
 
 /// Replaces the folder's authority. Certificates that the old one signed are not good any more and are

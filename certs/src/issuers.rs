@@ -16,6 +16,12 @@ use crate::verifier::{Trust, parse};
 pub struct Issuers(pub(crate) Arc<Trust>);
 
 impl Issuers {
+    /// Returns the subjects of all the CAs.
+    pub fn subjects(&self) -> Vec<String> {
+        let all = self.0.authorities.iter().filter_map(|der| parse(der));
+        all.map(|ca| ca.subject().to_string()).collect()
+    }
+
     /// Returns the subjects of the CAs that `chain` is valid under. The client's own certificate
     /// comes first. A cross-signed chain can have several.
     pub fn of(&self, chain: &[CertificateDer<'_>]) -> Vec<String> {

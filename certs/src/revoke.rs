@@ -18,20 +18,29 @@ use crate::{
     CertError,
     expiry::since_epoch,
     identity::{parse_certificates, parse_revoked},
-    issue::{PUBLIC, authority, take_turn, write_whole},
+    issue::{PUBLIC, authority, read_if_present, replaced_file, take_turn, write_whole},
 };
 
 /// A list is read again whenever it changes, and nobody refuses an old one.
 const GOOD_FOR: Duration = Duration::from_secs(3_650 * 86_400);
 
-/// Revokes the certificate that the folder has for a cluster, beside those that were revoked before; returns the list's file.
+/// Revokes every certificate that the folder has issued for a cluster or client, beside those that were revoked before; returns the list's file.
 /// Whoever names it refuses the certificate from the next connection on.
 pub fn revoke(dir: &Path, cluster: &str) -> Result<PathBuf, CertError> {
-    let _turn = take_turn(dir)?;
     let file = dir.join(format!("{cluster}.pem"));
-    let pem = fs::read(&file).map_err(|e| CertError::read(&file, e))?;
+    if !file.exists() {
+        let remedy = "check the name, and that this is the folder of the CA that issued it";
+        return Err(CertError::new(&file, "does not exist", remedy));
+    }
+    let _turn = take_turn(dir)?;
+    let mut all = parse_certificates(&file, &read_if_present(&file)?)?;
+    all.truncate(1);
+    let replaced = replaced_file(dir, cluster);
+    if replaced.exists() {
+        all.extend(parse_certificates(&replaced, &read_if_present(&replaced)?)?);
+    }
     let mut added = Vec::new();
-    for certificate in parse_certificates(&file, &pem)?.iter().take(1) {
+    for certificate in &all {
         let serial = X509Certificate::from_der(certificate).map(|(_, c)| c.raw_serial().to_vec());
         added.push(serial.map_err(|e| unreadable(&file, &e))?);
     }

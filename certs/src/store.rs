@@ -42,6 +42,7 @@ struct Seen {
     published: Option<Content>,
     /// When the published content must be checked again, because a CA expires or becomes valid.
     changes_at: Option<i64>,
+    warnings: Vec<String>,
     /// Refused content is reported once, not at every look.
     complaint: Option<String>,
 }
@@ -76,6 +77,11 @@ impl Store {
     /// The settings a client connects with; stays empty when the source names no authority.
     pub fn client(&self) -> ClientTls {
         self.0.client.clone()
+    }
+
+    /// Describes the revocation lists in use that probably do not have the intended effect.
+    pub async fn warnings(&self) -> Vec<String> {
+        self.0.seen.lock().await.warnings.clone()
     }
 
     /// The ends of all certificates in use.
@@ -133,10 +139,14 @@ impl Store {
             tracing::warn!(file = %ignored.file.display(), reason = ignored.problem,
                 "ignoring a CA certificate outside its validity period");
         }
+        for problem in &material.warnings {
+            tracing::warn!(problem, "a revocation list may have no effect");
+        }
         self.0.expiries.store(Arc::new(material.expiries));
         *seen = Seen {
             published: Some(content),
             changes_at: material.changes_at,
+            warnings: material.warnings,
             complaint: None,
         };
         Ok(Reload::Published)

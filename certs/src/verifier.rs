@@ -53,6 +53,30 @@ pub(crate) struct Verifier<V: ?Sized> {
 struct VersionOneNeedsListedIssuer;
 
 impl Trust {
+    /// Says why a further list would not revoke what its user expects. That is no error, because it
+    /// may be an intermediate's, which only clients present.
+    pub(crate) fn problem_of_list(
+        &self,
+        list: &CertificateRevocationListDer<'_>,
+    ) -> Option<String> {
+        let (_, list) = CertificateRevocationList::from_der(list).ok()?;
+        let issuer = list.issuer();
+        let mut earlier =
+            (self.revoked.iter()).filter_map(|der| CertificateRevocationList::from_der(der).ok());
+        let mut authorities = self.authorities.iter().filter_map(|ca| parse(ca));
+        if earlier.any(|(_, earlier)| earlier.issuer() == issuer) {
+            Some(format!(
+                "is a second list of {issuer}, and only the first one applies"
+            ))
+        } else if !authorities.any(|ca| ca.subject() == issuer) {
+            Some(format!(
+                "is a list of {issuer}, which is not a trusted CA; it revokes nothing unless that is an intermediate"
+            ))
+        } else {
+            None
+        }
+    }
+
     /// Builds the verifier of client certificates. `roots` has the same CAs.
     pub(crate) fn client_verifier(
         self,

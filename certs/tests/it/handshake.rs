@@ -321,3 +321,51 @@ async fn broken_replacements_leave_the_old_in_use() {
     let closed = Store::closed(Source::default());
     meet(&closed.server(), &west.client()).await.unwrap_err();
 }
+
+#[tokio::test]
+async fn a_revocation_covers_the_certificates_that_were_renewed() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = store(dir.path(), "east").await;
+    issue::issue(dir.path(), &Leaf::new("east").renewed()).unwrap();
+    let second = store(dir.path(), "east").await;
+    issue::issue(dir.path(), &Leaf::new("east").renewed()).unwrap();
+    let west = issue::issue(dir.path(), &Leaf::new("west")).unwrap();
+    let source = Source {
+        revoked: vec![revoke(dir.path(), "east").unwrap().into()],
+        ..west.mutual()
+    };
+    let west = Store::open(source).await.unwrap();
+
+    for east in [first, second] {
+        let refusal = meet(&west.server(), &east.client()).await.unwrap_err();
+        assert!(refusal.contains("Revoked"), "{refusal}");
+    }
+    meet(&west.server(), &west.client()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_revocation_list_without_effect_is_reported() {
+    let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let west = issue::issue(own.path(), &Leaf::new("west")).unwrap();
+    let [own, other] = [&own, &other].map(|dir| certs::revoke::ensure_list(dir.path()).unwrap());
+    for (lists, expected) in [
+        (vec![&own], None),
+        (vec![&other], Some("not a trusted CA")),
+        (vec![&own, &own], Some("second list")),
+    ] {
+        let source = Source {
+            revoked: lists.into_iter().map(|list| list.clone().into()).collect(),
+            ..west.mutual()
+        };
+        let warnings = Store::open(source).await.unwrap().warnings().await;
+        assert_eq!(
+            warnings.len(),
+            usize::from(expected.is_some()),
+            "{warnings:?}"
+        );
+        assert!(
+            expected.is_none_or(|text| warnings[0].contains(text)),
+            "{warnings:?}"
+        );
+    }
+}

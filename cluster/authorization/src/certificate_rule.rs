@@ -56,7 +56,7 @@ pub(crate) fn is_issued_by(holder: &AuthenticatedPeer, issuer: Option<&Regex>) -
     issuer.is_none_or(|issuer| holder.issuers.iter().any(|subject| fits(issuer, subject)))
 }
 
-fn fits(pattern: &Regex, text: &str) -> bool {
+pub(crate) fn fits(pattern: &Regex, text: &str) -> bool {
     pattern
         .find(text)
         .is_some_and(|found| found.len() == text.len())

@@ -65,6 +65,32 @@ pub struct Options {
 }
 
 impl Options {
+    /// Describes each issuer that fits none of the trusted CAs' subjects, and so admits no caller.
+    pub fn unmatched_issuers(&self, subjects: &[String]) -> Vec<String> {
+        let of_rules = self
+            .certificates
+            .iter()
+            .filter_map(|rule| rule.issuer.as_ref());
+        let all = (self
+            .cluster_issuer
+            .iter()
+            .map(|issuer| ("clusterIssuer", issuer)))
+        .chain(of_rules.map(|issuer| ("certificates.issuer", issuer)));
+        all.filter(|(_, issuer)| {
+            !subjects
+                .iter()
+                .any(|subject| certificate_rule::fits(issuer, subject))
+        })
+        .map(|(key, issuer)| {
+            format!(
+                "global.authorization.{key}: `{issuer}` matches none of the trusted CAs ({}), \
+                     so it rejects every certificate",
+                subjects.join("; ")
+            )
+        })
+        .collect()
+    }
+
     /// What decides who gets in, in one line for the audit log. Keys have entries of their own.
     pub fn brief(&self) -> String {
         let mut parts = vec![match &self.external {

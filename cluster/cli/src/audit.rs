@@ -406,7 +406,7 @@ fn mark(text: &str) -> Result<Mark, String> {
 
 fn rows(shown: &[Shown]) -> Vec<String> {
     let header = [
-        "time", "cluster", "id", "who", "what", "target", "result", "why",
+        "time", "cluster", "id", "who", "what", "target", "result", "why", "changed",
     ];
     let row = |s: &Shown| {
         let time = s.at.split('.').next().unwrap_or_default();
@@ -415,6 +415,11 @@ fn rows(shown: &[Shown]) -> Vec<String> {
             Proof::None => format!("? {}", s.from),
             _ => s.who.clone(),
         };
+        // The server ends its description of a namespace with the settings that differ.
+        let changed = s
+            .after
+            .split_once("; changed ")
+            .map_or("", |(_, list)| list);
         vec![
             time.replace('T', " "),
             s.cluster.clone(),
@@ -424,6 +429,7 @@ fn rows(shown: &[Shown]) -> Vec<String> {
             s.target.clone(),
             s.result.clone(),
             s.why.clone(),
+            changed.to_owned(),
         ]
     };
     output::table(&header, shown.iter().map(row))

@@ -52,6 +52,8 @@ pub enum CertsCommand {
     },
     /// Revoke a cluster's or client's certificate, for example after its key was exposed.
     ///
+    /// This includes the holder's earlier certificates, unless a release before 0.6.0 replaced them.
+    ///
     /// Servers that have the revocation list in `crlFiles`, and a witness that has it in
     /// --tls-crl, reject the certificate on new connections.
     Revoke {

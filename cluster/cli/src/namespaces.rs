@@ -325,7 +325,7 @@ impl From<DescribeNamespaceResponse> for Shown {
         let replication = d.replication_config.unwrap_or_default();
         let retention = d.config.and_then(|c| c.workflow_execution_retention_ttl);
         let keys = KeyRoles::read(&info.data);
-        let sync = durability::Described::of(&info.data, &replication.active_cluster_name);
+        let sync = durability::Described::of(&info.data, &replication);
         Self {
             durability: if sync.phase.is_some() {
                 "sync"

@@ -9,6 +9,7 @@ use crate::{
     file::{self, ExternalAuthorizer},
     node::{duration, positive_duration},
     trust,
+    yaml::{Content, Entry, Node, Problem},
 };
 
 /// The token that this cluster shows to others.
@@ -95,6 +96,46 @@ pub(super) fn authorization(
         ));
     }
     Ok(Some(options))
+}
+
+/// Rejects a restriction that is present but blank. A blank value is absent everywhere else, but here
+/// an unset variable would then let every CA issue an operator's certificate.
+pub(super) fn check_restrictions(root: &Node) -> Result<(), Problem> {
+    let entries = |node: &'_ Node| -> Vec<Entry> {
+        match &node.content {
+            Content::Map(entries) => entries.clone(),
+            _ => Vec::new(),
+        }
+    };
+    let child =
+        |node: &Node, key: &str| Some(entries(node).into_iter().find(|e| e.key == key)?.value);
+    let Some(section) = child(root, "global").and_then(|global| child(&global, "authorization"))
+    else {
+        return Ok(());
+    };
+    let rules = match child(&section, "certificates").map(|node| node.content) {
+        Some(Content::List(rules)) => rules,
+        _ => Vec::new(),
+    };
+    let of_section = entries(&section)
+        .into_iter()
+        .filter(|e| e.key == "clusterIssuer");
+    let of_rules = rules.iter().flat_map(entries);
+    let of_rules = of_rules.filter(|e| ["issuer", "peer"].contains(&e.key.as_str()));
+    match of_section
+        .chain(of_rules)
+        .find(|entry| entry.value.is_blank())
+    {
+        Some(blank) => Err(Problem::new(
+            blank.line,
+            KEY,
+            format!(
+                "`{}` is empty; give it a value, or remove it to lift the restriction",
+                blank.key
+            ),
+        )),
+        None => Ok(()),
+    }
 }
 
 fn external_server(
@@ -228,4 +269,33 @@ fn read<T: FromStr<Err: std::fmt::Display>>(key: &str, text: &str) -> Result<T, 
 
 fn wrong(key: &str, problem: &str) -> ConfigError {
     ConfigError::value(format!("{KEY}.{key}"), problem)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_blank_restriction_is_an_error() {
+        let load = |section: &str, rule: &str| {
+            let text = format!(
+                "persistence: {{ datastores: {{ default: {{ sql: {{ pluginName: sqlite, databaseName: a }} }} }} }}\n\
+                 global: {{ authorization: {{ authorizer: default, claimMapper: default, {section}\n  \
+                 certificates: [{{ name: a, {rule} permissions: [] }}] }} }}"
+            );
+            crate::parse(&text, "f".as_ref(), &|_| None)
+        };
+        let options = load("issuer: '',", "issuer: CN=a,")
+            .unwrap()
+            .authorization
+            .unwrap();
+        assert!(options.unmatched_issuers(&["CN=a".to_owned()]).is_empty());
+        assert!(options.unmatched_issuers(&["CN=ab".to_owned()])[0].contains("CN=ab"));
+        for (section, rule) in [
+            ("clusterIssuer: '',", ""),
+            ("", "issuer: '',"),
+            ("", "peer: ,"),
+        ] {
+            let error = load(section, rule).unwrap_err().to_string();
+            assert!(error.contains("is empty"), "{error}");
+        }
+    }
 }

@@ -109,6 +109,7 @@ pub fn parse(
         problem: problem.explained(text).to_string(),
     };
     let mut expanded = environment::Expanded::parse(text, environment).map_err(wrong)?;
+    authorization::check_restrictions(&expanded.root).map_err(wrong)?;
     visibility::remove_malformed_secondary(&mut expanded);
     let unreferenced = visibility::remove_unreferenced(&mut expanded.root);
     let (archival, unused_archival) = archival::take(&mut expanded);

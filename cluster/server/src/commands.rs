@@ -131,6 +131,9 @@ async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
         return check(&source, &config).await;
     }
     logs(&config)?;
+    for note in crate::trust_notes::find(&config).await {
+        tracing::warn!(file = %source.display(), "{note}");
+    }
     for notice in &config.notices {
         tracing::info!(file = %source.display(), "{notice}");
     }
@@ -173,6 +176,7 @@ async fn check(source: &Path, config: &NodeConfig) -> anyhow::Result<ExitCode> {
     datastore::check_files(config)?;
     let mut notes = config.notices.clone();
     notes.extend(crate::node::provider_problems(config));
+    notes.extend(crate::trust_notes::find(config).await);
     if let Some(dynamic) = &config.dynamic {
         notes.extend(dynamic::check(dynamic)?);
     }

@@ -18,6 +18,7 @@ mod schema_guard;
 mod statsd;
 mod throttle;
 mod tls;
+mod trust_notes;
 #[allow(
     clippy::disallowed_methods,
     reason = "starts real processes and waits for them"

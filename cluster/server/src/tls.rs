@@ -404,7 +404,7 @@ pub(crate) async fn check(tls: &TlsConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn listening(server: &TlsServer) -> Source {
+pub(crate) fn listening(server: &TlsServer) -> Source {
     Source {
         trust: server.authorities(),
         revoked: server.crl_files.iter().cloned().map(Pem::File).collect(),

@@ -38,7 +38,7 @@ pub struct WitnessArgs {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_client_ca: Option<PathBuf>,
     /// Revocation list of that CA. It is reloaded when it changes. Can be repeated.
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE", conflicts_with = "no_tls")]
     pub tls_crl: Vec<PathBuf>,
     /// Comma-separated names of the clusters that may use the witness. Without it, any certificate
     /// of the CA can cause a failover.
@@ -46,7 +46,8 @@ pub struct WitnessArgs {
         long,
         value_name = "CLUSTERS",
         value_delimiter = ',',
-        requires = "tls_cert"
+        value_parser = cluster_name,
+        conflicts_with = "no_tls"
     )]
     pub allow: Vec<String>,
     /// Accept any client, in plaintext.
@@ -55,6 +56,15 @@ pub struct WitnessArgs {
     /// Log filter, such as `info` or `debug`.
     #[arg(long, env = "RUST_LOG", default_value = "info")]
     pub log: String,
+}
+
+fn cluster_name(text: &str) -> Result<String, &'static str> {
+    let name = text.trim();
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if name.is_empty() || !name.chars().all(is_plain) {
+        return Err("expected the names of clusters, as in west,east");
+    }
+    Ok(name.to_owned())
 }
 
 /// Serves until SIGINT or SIGTERM.
@@ -69,6 +79,10 @@ pub fn witness(args: WitnessArgs, env: Env) -> LocalBoxFuture<'static, anyhow::R
         let clients = if args.allow.is_empty() {
             Clients::All
         } else {
+            tracing::info!(
+                clusters = args.allow.join(","),
+                "accepting only these clusters"
+            );
             Clients::Clusters(args.allow.into())
         };
         if tls.is_some() && matches!(clients, Clients::All) {

@@ -187,8 +187,8 @@ impl fmt::Display for Unreachable {
             Cause::Ended { .. } => write!(
                 f,
                 "{at} closed the connection without a response. Check that the server is \
-                 running, and that the certificate in --tls-cert-path has not expired and comes \
-                 from a CA that the server trusts. The server's log has the details"
+                 running, and that the certificate in --tls-cert-path is neither expired nor revoked, \
+                 and comes from a CA that the server trusts. The server's log has the details"
             ),
         }
     }

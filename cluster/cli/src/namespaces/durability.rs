@@ -5,7 +5,9 @@ use std::{collections::HashMap, time::Duration};
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use namespaces_keys::{DurabilityRequest, SyncPair, SyncPhase};
-use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceRequest;
+use proto_messages::temporal::api::{
+    replication::v1::NamespaceReplicationConfig, workflowservice::v1::UpdateNamespaceRequest,
+};
 use tokio::time::{Instant, sleep};
 
 use crate::{connect::Server, inside::say_error, output};
@@ -46,13 +48,21 @@ pub(super) struct Described {
 }
 
 impl Described {
-    pub(super) fn of(data: &HashMap<String, String>, active: &str) -> Self {
+    pub(super) fn of(
+        data: &HashMap<String, String>,
+        replication: &NamespaceReplicationConfig,
+    ) -> Self {
         let Some(pair) = SyncPair::read(data) else {
             return Self::default();
         };
+        // The pair still names a standby that has been removed from the namespace.
+        let is_replica = |name: &&str| replication.clusters.iter().any(|c| c.cluster_name == *name);
+        let standby = pair
+            .peer_of(&replication.active_cluster_name)
+            .filter(is_replica);
         Self {
             phase: SyncPhase::described(data),
-            standby: pair.peer_of(active).map(str::to_owned),
+            standby: standby.map(str::to_owned),
         }
     }
 }
@@ -82,11 +92,10 @@ impl DurabilityArgs {
         let (began, mut printed) = (Instant::now(), None::<(SyncPhase, Instant)>);
         loop {
             let described = super::described(server, namespace).await?;
-            let active = described
-                .replication_config
-                .unwrap_or_default()
-                .active_cluster_name;
-            let found = Described::of(&described.namespace_info.unwrap_or_default().data, &active);
+            let found = Described::of(
+                &described.namespace_info.unwrap_or_default().data,
+                &described.replication_config.unwrap_or_default(),
+            );
             let (Some(phase), Some(standby)) = (found.phase, found.standby) else {
                 bail!(
                     "namespace {namespace} is not synchronous. Either the server runs Temporal or a \
@@ -126,4 +135,28 @@ async fn standby_knows(server: &Server, namespace: &str) -> bool {
         ..Default::default()
     };
     server.workflow().update_namespace(request).await.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removed_cluster_is_not_the_standby() {
+        let mut data = DurabilityRequest::SyncWith("west,east").to_data();
+        SyncPhase::describe(Some(SyncPhase::CatchingUp), &mut data);
+        for (clusters, expected) in [(&["west", "east"][..], Some("west")), (&["east"], None)] {
+            let replication = NamespaceReplicationConfig {
+                active_cluster_name: "east".into(),
+                clusters: crate::namespaces::named(
+                    clusters.iter().map(|c| (*c).to_owned()).collect(),
+                ),
+                ..Default::default()
+            };
+            assert_eq!(
+                Described::of(&data, &replication).standby.as_deref(),
+                expected
+            );
+        }
+    }
 }
