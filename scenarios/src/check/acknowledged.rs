@@ -313,7 +313,9 @@ const RETURN_MS: u64 = 15_000;
 /// Whether the surviving run that an outside event was meant for stayed open long enough to be given it again.
 fn open_long_after(case: &Case, surviving: &Histories, call: &Call, met_ms: u64) -> bool {
     let at = |ms: u64| (i128::from(case.begun_unix_ms) + i128::from(ms)) * 1_000_000;
-    let (sent, given) = (at(call.at_ms), at(met_ms.saturating_add(RETURN_MS)));
+    let sent = at(call.at_ms);
+    // A failover over slow links loses calls although the clusters met long before.
+    let given = at(met_ms.max(call.at_ms).saturating_add(RETURN_MS));
     let time = |event: Option<&HistoryEvent>| nanos(event.and_then(|e| e.event_time.as_ref()));
     // A termination that names a run is not meant for a later run of the same id.
     let names_run = matches!(call.op, Op::Terminate { .. }) && !call.run_id.is_empty();
@@ -454,6 +456,24 @@ mod tests {
                 .for_each(|e| e[2].event_time = at(8));
         }
         assert!(judge(&case).passed, "it had ended");
+    }
+
+    #[test]
+    fn an_event_after_the_last_meeting_has_its_own_time_to_come_back() {
+        for (end_seconds, passes) in [(31, true), (50, false)] {
+            let mut events = good();
+            events[2].event_time = Some(prost_types::Timestamp {
+                seconds: end_seconds,
+                nanos: 0,
+            });
+            let mut case = case(events);
+            case.loss = Loss::AccountedFor;
+            case.calls
+                .push(acknowledged(Op::Signal { name: "s2".into() }, 30_000));
+            case.losing = vec![losing(vec![started(), signaled("s2")])];
+            case.met_again_ms = Some(6_000);
+            assert_eq!(judge(&case).passed, passes, "ends at {end_seconds} s");
+        }
     }
 
     #[test]

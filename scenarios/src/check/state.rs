@@ -77,6 +77,10 @@ impl ClusterState {
             operation.long_poll_token.clear();
             if let Some(info) = &mut operation.info {
                 (info.state_transition_count, info.state_size_bytes) = (0, 0);
+                if info.close_time.is_none() {
+                    // It lasts until the moment of the call.
+                    info.execution_duration = None;
+                }
             }
         }
         for activity in self.activities.values_mut() {
@@ -276,6 +280,23 @@ mod tests {
         });
         change(&mut states[1]);
         equal_state(&states, "at the end").evidence
+    }
+
+    #[test]
+    fn only_a_closed_operation_has_the_same_duration_everywhere() {
+        for (close_time, is_equal) in [(None, true), (Some(Default::default()), false)] {
+            let states = [1, 2].map(|seconds| {
+                let mut operation = DescribeNexusOperationExecutionResponse::default();
+                let info = operation.info.get_or_insert_default();
+                info.close_time = close_time;
+                info.execution_duration = Some(prost_types::Duration { seconds, nanos: 0 });
+                ClusterState {
+                    operations: [(key("pay"), operation)].into(),
+                    ..Default::default()
+                }
+            });
+            assert_eq!(equal_state(&states, "at the end").passed, is_equal);
+        }
     }
 
     #[test]
