@@ -49,6 +49,7 @@ mod vacant;
 mod zombie;
 
 pub use context::{Applier, ApplyDeps};
+pub(crate) use deposed::DeposedBuffers;
 pub(crate) use ledger::{InheritedTaskExecutor, LedgerExecutor};
 pub(crate) use reapply_task::ReapplyExecutor;
 pub use repair::RepairLimiter;

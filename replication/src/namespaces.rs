@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_membership::{Membership, Role};
+use cluster_jobs::{Job, Jobs, Next, Run, changed};
 use cluster_runtime::{CancellationToken, TaskKind, Tasks, retry, task::Task};
 use namespaces::{Changed, Manager, Refusal};
 use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
@@ -28,6 +28,7 @@ use replication_peer::{
     remotes::{Remotes, add_store, request},
 };
 use schema_store::{StoreError, queue::QueueStore};
+use tokio::sync::watch;
 use tonic::{Code, Status};
 
 use crate::puller::is_worth_a_line;
@@ -68,8 +69,6 @@ const FETCH_RETRY: retry::Policy =
 pub struct NamespacePullerDeps {
     /// Clients of remote clusters, and the directory.
     pub remotes: Remotes,
-    /// The membership of this cluster.
-    pub membership: Membership,
     /// Changes namespaces.
     pub manager: Manager,
     /// Durable queues, for dead letters.
@@ -89,43 +88,45 @@ pub struct NamespaceDlqEntry {
     pub task: ReplicationTask,
 }
 
-/// Starts the reconciler of the loops as a task of `deps.tasks`.
-pub fn start(deps: NamespacePullerDeps) {
-    let tasks = deps.tasks.clone();
-    tasks.spawn_restarting(TaskKind::Background, "namespace-pullers", move || {
-        reconcile_for_ever(deps.clone())
+struct Reconciler {
+    deps: NamespacePullerDeps,
+    directory: watch::Receiver<u64>,
+    running: HashMap<ClusterName, Running>,
+}
+
+/// Starts the job that keeps one loop running for each remote cluster that this host owns.
+pub fn start(deps: NamespacePullerDeps, jobs: &Jobs) {
+    jobs.spawn(move || Reconciler {
+        deps: deps.clone(),
+        directory: deps.remotes.clusters().watch(),
+        running: HashMap::default(),
     });
 }
 
-async fn reconcile_for_ever(deps: NamespacePullerDeps) {
-    let mut clusters = deps.remotes.clusters().watch();
-    let mut ring = deps.membership.watch(Role::Worker);
-    let mut running: HashMap<ClusterName, Running> = HashMap::default();
-    loop {
-        let members = deps.membership.ring(Role::Worker);
-        let is_mine = |cluster: &ClusterName| {
-            let owner = members.owner(&format!("namespace-replication/{cluster}"));
-            owner.is_some_and(|owner| deps.membership.is_me(owner))
-        };
+impl Job for Reconciler {
+    const NAME: &'static str = "namespace-pullers";
+    const WAKES_ON_RING_CHANGE: bool = true;
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let Self { deps, running, .. } = self;
         let remotes = deps.remotes.clusters().remotes();
         let wanted: Vec<_> = remotes
             .iter()
             .map(|c| c.name.clone())
-            .filter(|name| is_mine(name))
+            .filter(|name| run.owns(&format!("namespace-replication/{name}")))
             .collect();
         running.retain(|cluster, pulling| wanted.contains(cluster) && !pulling.task.is_finished());
         for cluster in wanted {
             if running.contains_key(&cluster) {
                 continue;
             }
-            running.insert(cluster.clone(), Running::start(&deps, cluster));
+            running.insert(cluster.clone(), Running::start(deps, cluster));
         }
-        tokio::select! {
-            biased;
-            _ = clusters.changed() => {}
-            _ = ring.changed() => {}
-            () = tokio::time::sleep(RECONCILE_EVERY) => {}
-        }
+        Next::WhenWokenOrAfter(RECONCILE_EVERY)
+    }
+
+    async fn woken(&mut self) {
+        changed(&mut self.directory).await;
     }
 }
 

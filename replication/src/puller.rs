@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use cluster_jobs::{Job, Jobs, Next, Run, changed};
 use cluster_membership::{Ring, Role};
 use cluster_runtime::{CancellationToken, TaskKind, retry, task::Task};
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use replication_peer::{
     remotes,
     route::{self, End, StreamKey},
 };
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 use tracing::Instrument;
 
 use crate::metrics::Received;
@@ -40,6 +41,7 @@ pub use settings::{
     OUTSTANDING_MAX,
 };
 
+use dead_letters::DeadLetterRetry;
 use reconnects::Reconnects;
 use transport::Transport;
 
@@ -81,11 +83,36 @@ struct Running {
     status: Arc<Mutex<PullStatus>>,
 }
 
+#[derive(Clone)]
+struct Reconciler {
+    pullers: Pullers,
+    directory: watch::Receiver<u64>,
+    unreachable: watch::Receiver<BTreeSet<String>>,
+}
+
+impl Job for Reconciler {
+    const NAME: &'static str = "replication-pullers";
+    const WAKES_ON_RING_CHANGE: bool = true;
+
+    async fn run(&mut self, _: &Run) -> Next {
+        self.pullers.reconcile();
+        self.pullers.count();
+        Next::WhenWokenOrAfter(RECONCILE_EVERY)
+    }
+
+    async fn woken(&mut self) {
+        tokio::select! {
+            biased;
+            () = changed(&mut self.directory) => {}
+            () = changed(&mut self.unreachable) => {}
+        }
+    }
+}
+
 impl Pullers {
-    /// Starts the reconciler as a task of `deps.tasks`; streams follow it.
-    pub fn start(deps: PullerDeps) -> Self {
-        let tasks = deps.tasks.clone();
-        tasks.count_restarts(&deps.metrics);
+    /// Starts the jobs that open the streams, and that count and retry dead letters.
+    pub fn start(deps: PullerDeps, jobs: &Jobs) -> Self {
+        deps.tasks.count_restarts(&deps.metrics);
         let meters = Received::new(&deps.metrics);
         let pullers = Self(Arc::new(PullersInner {
             deps,
@@ -95,20 +122,23 @@ impl Pullers {
             streams: Mutex::default(),
         }));
         let deps = &pullers.0.deps;
-        let (dlq, clusters) = (deps.dead_letters.clone(), deps.remotes.clusters().clone());
+        let clusters = deps.remotes.clusters().clone();
         let meter = pullers.0.meters.dead_letters.clone();
-        tasks.spawn_restarting(TaskKind::Background, "dead-letter-count", move || {
-            dlq.clone().keep_measuring(clusters.clone(), meter.clone())
-        });
-        let deps = deps.clone();
-        tasks.spawn_restarting(TaskKind::Background, "dead-letter-retry", move || {
-            dead_letters::keep_trying(deps.clone())
-        });
-        let reconciler = pullers.clone();
-        tasks.spawn_restarting(TaskKind::Background, "replication-pullers", move || {
-            let reconciler = reconciler.clone();
-            async move { reconciler.reconcile_for_ever().await }
-        });
+        deps.dead_letters
+            .export_metrics(clusters.clone(), meter, jobs);
+        let retry = DeadLetterRetry {
+            dead_letters: deps.dead_letters.clone(),
+            clusters: clusters.clone(),
+            replication: deps.replication.clone(),
+            settings: deps.settings.clone(),
+        };
+        jobs.spawn(move || retry.clone());
+        let reconciler = Reconciler {
+            pullers: pullers.clone(),
+            directory: clusters.watch(),
+            unreachable: deps.unreachable.clone(),
+        };
+        jobs.spawn(move || reconciler.clone());
         pullers
     }
 
@@ -118,23 +148,6 @@ impl Pullers {
         let mut all: Vec<_> = streams.values().map(|s| s.status.lock().clone()).collect();
         all.sort_by_key(|status| status.key);
         all
-    }
-
-    async fn reconcile_for_ever(&self) {
-        let mut clusters = self.0.deps.remotes.clusters().watch();
-        let mut ring = self.0.deps.membership.watch(Role::Worker);
-        let mut unreachable = self.0.deps.unreachable.clone();
-        loop {
-            self.reconcile();
-            self.count();
-            tokio::select! {
-                biased;
-                _ = clusters.changed() => {}
-                _ = ring.changed() => {}
-                Ok(()) = unreachable.changed() => {}
-                () = tokio::time::sleep(RECONCILE_EVERY) => {}
-            }
-        }
     }
 
     fn count(&self) {
@@ -177,6 +190,8 @@ impl Pullers {
         let deps = &self.0.deps;
         let clusters = deps.remotes.clusters();
         let (own, ring) = (clusters.current(), deps.membership.ring(Role::Worker));
+        // Unlike the election of jobs, this ring omits unreachable hosts, so that their streams
+        // move before gossip declares them dead.
         let ring = Ring::new(
             ring.members()
                 .filter(|member| !deps.unreachable.borrow().contains(&member.id))

@@ -7,8 +7,8 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cluster_audit::{Action, Actor, AuditLog};
-use cluster_membership::{Membership, Role};
-use cluster_runtime::{TaskKind, Tasks, retry};
+use cluster_jobs::{Job, Jobs, Next, Run, changed};
+use cluster_runtime::retry;
 use futures::{StreamExt, future::join_all, stream};
 use namespaces::{
     Manager, Namespace, Refusal,
@@ -21,6 +21,7 @@ use replication_peer::{
     remotes::{Remotes, request},
     tally,
 };
+use tokio::sync::watch;
 use tonic::Status;
 
 use crate::namespaces::Refresher;
@@ -44,61 +45,65 @@ pub struct RecoveryDeps {
     pub guard: RollbackGuard,
     /// Clients of remote clusters.
     pub remotes: Remotes,
-    /// Decides which worker host recovers.
-    pub membership: Membership,
     /// Changes namespaces.
     pub manager: Manager,
     /// The audit log.
     pub audit: AuditLog,
 }
 
-/// Starts the reconciler as a task of the group.
-pub fn start(deps: RecoveryDeps, tasks: &Tasks) {
-    tasks.spawn_restarting(TaskKind::Background, "rollback-recovery", move || {
-        let deps = deps.clone();
-        async move { deps.run().await }
+struct Recovery {
+    deps: RecoveryDeps,
+    directory: watch::Receiver<u64>,
+    /// The last rollback whose detection this host has written to the audit log.
+    audited_epoch: Option<i64>,
+}
+
+/// Starts the job.
+pub fn start(deps: RecoveryDeps, jobs: &Jobs) {
+    jobs.spawn(move || Recovery {
+        deps: deps.clone(),
+        directory: deps.guard.clusters.watch(),
+        audited_epoch: None,
     });
 }
 
-impl RecoveryDeps {
-    async fn run(&self) {
-        let mut directory = self.guard.clusters.watch();
-        let mut ring = self.membership.watch(Role::Worker);
-        let (mut backoff, mut audited) = (BACKOFF.pauses(), None);
-        loop {
-            let Some(rollback) = self.assigned() else {
-                backoff.reset();
-                tokio::select! {
-                    biased;
-                    Ok(()) = directory.changed() => continue,
-                    Ok(()) = ring.changed() => continue,
-                    else => return,
-                }
-            };
-            if audited.replace(rollback.epoch) != Some(rollback.epoch) {
-                self.record("DetectDatabaseRollback", &rollback, "writes are paused");
+impl Job for Recovery {
+    const NAME: &'static str = "rollback-recovery";
+    const RING_KEY: Option<&'static str> = Some("rollback-recovery");
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let deps = &self.deps;
+        let Some(rollback) = deps.due_rollback() else {
+            return Next::WhenWoken;
+        };
+        if self.audited_epoch.replace(rollback.epoch) != Some(rollback.epoch) {
+            deps.record("DetectDatabaseRollback", &rollback, "writes are paused");
+        }
+        match deps.round(&rollback).await {
+            Ok(stage) if stage != rollback.stage => Next::Now,
+            Ok(_) => Next::Backoff(BACKOFF),
+            Err(error) => {
+                tracing::warn!(%error, "cannot recover from the database rollback yet; retrying");
+                run.failed(error);
+                Next::Backoff(BACKOFF)
             }
-            match self.round(&rollback).await {
-                Ok(stage) if stage != rollback.stage => continue,
-                Ok(_) => {}
-                Err(error) => {
-                    tracing::warn!(%error, "cannot recover from the database rollback yet; retrying");
-                }
-            }
-            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 
-    /// Returns the rollback that this host has to recover from now.
-    fn assigned(&self) -> Option<Rollback> {
-        let ring = self.membership.ring(Role::Worker);
-        let owner = ring.owner("rollback-recovery")?;
+    async fn woken(&mut self) {
+        changed(&mut self.directory).await;
+    }
+}
+
+impl RecoveryDeps {
+    /// Returns the rollback that this cluster has to recover from now.
+    fn due_rollback(&self) -> Option<Rollback> {
         let rollback = self.guard.clusters.current().rollback.clone()?;
         let is_due = matches!(
             rollback.stage,
             Stage::Held | Stage::Stale | Stage::Refilling
         );
-        (is_due && self.membership.is_me(owner)).then_some(rollback)
+        is_due.then_some(rollback)
     }
 
     /// Returns the stage that the recovery has reached.

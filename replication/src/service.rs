@@ -3,7 +3,7 @@
 //! of the admin service that is bound to a shard, to which frontends pass on what peers and tools call.
 //!
 //! ```text
-//! let host = ReplicationHost::new(deps);
+//! let host = ReplicationHost::new(deps, &jobs);
 //! client.set_local(host.clone(), host.clone());              // ReplicationClient of the same process
 //! server.add_service(ReplicationApplyServiceServer::from_arc(host.clone()))
 //!       .add_service(AdminServiceServer::from_arc(host));    // on the history port, not the frontend's

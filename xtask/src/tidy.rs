@@ -18,6 +18,7 @@ const SIMULATED: &[&str] = &[
     "cluster/core",
     "cluster/frontend",
     "cluster/history",
+    "cluster/jobs",
     "cluster/matching",
     "cluster/membership",
     "cluster/probe",

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use cluster_membership::Role;
+use cluster_jobs::{Job, Next, Run};
 use cluster_rpc::HistoryClient;
 use futures::{StreamExt, stream};
-use namespaces::{Deletion, Namespace, REFRESH_INTERVAL, ReconnectedWorkers, Refusal};
+use namespaces::{Deletion, Namespace, PacedWatch, REFRESH_INTERVAL, ReconnectedWorkers, Refusal};
 use proto_ids::{RunKey, ShardId, Timestamp};
 use proto_messages::{
     meridian::history::v1::DeleteWorkflowExecutionRequest,
@@ -32,36 +32,48 @@ const PAGE: usize = 500;
 /// Runs removed at a time.
 const AT_ONCE: usize = 16;
 
-/// Runs until dropped.
-pub(crate) async fn run(deps: WorkerDeps) {
-    let mut changed = deps.registry.watch_paced();
-    let mut ring = deps.membership.watch(Role::Worker);
-    loop {
-        let pause = reconcile(&deps).await;
-        tokio::select! {
-            biased;
-            _ = changed.changed() => {}
-            Ok(()) = ring.changed() => {}
-            () = tokio::time::sleep(pause) => {}
+/// Advances the deletions that this host owns.
+pub(crate) struct NamespaceDeletion {
+    deps: WorkerDeps,
+    changes: PacedWatch,
+}
+
+impl NamespaceDeletion {
+    pub fn new(deps: &WorkerDeps) -> Self {
+        Self {
+            deps: deps.clone(),
+            changes: deps.registry.watch_paced(),
         }
     }
 }
 
-/// Advances the deletions that this host owns. Returns the time until the next attempt.
-async fn reconcile(deps: &WorkerDeps) -> Duration {
-    let mut pause = IDLE;
-    for namespace in deps.registry.all() {
-        if let Some(deletion) = namespace.deletion
-            && deps.owns(&format!("namespace-deletion/{}", namespace.id))
-        {
-            let left = go_on(deps, &namespace, deletion).await;
-            pause = pause.min(left.unwrap_or_else(|error| {
-                tracing::warn!(namespace = %namespace.name, %error, "cannot remove a deleted namespace yet; retrying");
-                PERIOD
-            }));
+impl Job for NamespaceDeletion {
+    const NAME: &'static str = "namespace-deletion";
+    const WAKES_ON_RING_CHANGE: bool = true;
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let mut pause = IDLE;
+        for namespace in self.deps.registry.all() {
+            if let Some(deletion) = namespace.deletion
+                && run.owns(&format!("namespace-deletion/{}", namespace.id))
+            {
+                let left = match go_on(&self.deps, &namespace, deletion).await {
+                    Ok(left) => left,
+                    Err(error) => {
+                        tracing::warn!(namespace = %namespace.name, %error, "cannot remove a deleted namespace yet; retrying");
+                        run.failed(error);
+                        PERIOD
+                    }
+                };
+                pause = pause.min(left);
+            }
         }
+        Next::WhenWokenOrAfter(pause)
     }
-    pause
+
+    async fn woken(&mut self) {
+        self.changes.changed().await;
+    }
 }
 
 /// Does what can be done now. Returns when to look again.

@@ -3,43 +3,75 @@
 
 use std::time::Duration;
 
-use namespaces::rules::Endpoints;
+use cluster_jobs::{Job, Next, Run};
+use namespaces::{Clusters, Manager, PacedWatch, Registry, rules::Endpoints};
 
 use crate::WorkerDeps;
 
 /// Pause after a failure.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// Runs until dropped.
-pub(crate) async fn run(deps: WorkerDeps) {
-    let mut changed = deps.registry.watch_paced();
-    let (mut reported, mut reported_shadowed) = (Vec::new(), Vec::new());
-    loop {
-        let endpoints = Endpoints::of(deps.registry.all(), &deps.clusters.current_name());
+pub(crate) struct EndpointCleanup {
+    registry: Registry,
+    manager: Manager,
+    clusters: Clusters,
+    changes: PacedWatch,
+    reported_shared: Vec<String>,
+    reported_shadowed: Vec<String>,
+}
+
+impl EndpointCleanup {
+    pub fn new(deps: &WorkerDeps) -> Self {
+        Self {
+            registry: deps.registry.clone(),
+            manager: deps.manager.clone(),
+            clusters: deps.clusters.clone(),
+            changes: deps.registry.watch_paced(),
+            reported_shared: Vec::new(),
+            reported_shadowed: Vec::new(),
+        }
+    }
+}
+
+impl Job for EndpointCleanup {
+    const NAME: &'static str = "nexus-endpoints";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let endpoints = Endpoints::of(self.registry.all(), &self.clusters.current_name());
         let shared = endpoints.shared_names();
-        for name in shared.iter().filter(|name| !reported.contains(*name)) {
+        for name in shared
+            .iter()
+            .filter(|name| !self.reported_shared.contains(*name))
+        {
             tracing::warn!(
                 endpoint = name,
                 "several Nexus endpoints have the same name; rename or delete all but one"
             );
         }
-        reported = shared;
+        self.reported_shared = shared;
         let shadowed = endpoints.shadowed();
-        for endpoint in shadowed.iter().filter(|e| !reported_shadowed.contains(*e)) {
+        for endpoint in shadowed
+            .iter()
+            .filter(|e| !self.reported_shadowed.contains(*e))
+        {
             tracing::warn!(
                 endpoint,
                 "a replicated Nexus endpoint conflicts with an endpoint of this cluster and is not \
                  used here; rename it, or delete the other endpoint and then update it here"
             );
         }
-        reported_shadowed = shadowed;
+        self.reported_shadowed = shadowed;
         if !endpoints.is_settled()
-            && let Err(error) = deps.manager.settle_endpoints().await
+            && let Err(error) = self.manager.settle_endpoints().await
         {
             tracing::warn!(%error, "cannot remove a moved Nexus endpoint from its previous namespace; retrying");
-            tokio::time::sleep(AGAIN_AFTER).await;
-        } else {
-            changed.changed().await;
+            run.failed(error);
+            return Next::After(AGAIN_AFTER);
         }
+        Next::WhenWoken
+    }
+
+    async fn woken(&mut self) {
+        self.changes.changed().await;
     }
 }

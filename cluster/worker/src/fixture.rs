@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster_audit::AuditLog;
+use cluster_jobs::{Election, Run};
 use cluster_membership::{Member, Membership, Role};
 use cluster_runtime::{Env, clock::ManualClock, settings::Settings, task::Tasks};
 use namespaces::{Clusters, Manager, ManagerOptions, Registry, clusters::ClusterInfo};
@@ -38,20 +39,20 @@ pub(crate) async fn deps(clock: &Arc<ManualClock>, tasks: &Tasks) -> (WorkerDeps
         settings: Settings::new(),
         store: all,
         history: cluster_rpc::HistoryClient::local(4),
-        membership: alone_as(Role::Worker),
     };
     (deps, audit)
 }
 
-/// A host that owns every key of `role`, and none of another role.
-pub(crate) fn alone_as(role: Role) -> Membership {
+/// A run on the only host of a cluster. It owns every key if `role` is the worker, and otherwise none.
+pub(crate) fn run_as(role: Role) -> Run {
     let address = ([127, 0, 0, 1], 1).into();
-    Membership::alone(Member {
+    let membership = Membership::alone(Member {
         id: "me".to_owned(),
         gossip: address,
         roles: vec![(role, address)],
         incarnation: 1,
-    })
+    });
+    Run::new(Election::new(&membership, Role::Worker))
 }
 
 fn cluster(name: &str, initial: i64) -> ClusterInfo {

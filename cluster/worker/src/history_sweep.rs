@@ -1,9 +1,11 @@
 //! Paces the sweep of histories without a run, on stores that write history before the commit. The
 //! store decides what to delete, and keeps the position.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use cluster_runtime::settings::{AnyKey, Key};
+use cluster_jobs::{Job, Next, Run};
+use cluster_runtime::settings::{AnyKey, Key, Settings};
+use schema_store::history::HistoryStore;
 
 use crate::WorkerDeps;
 
@@ -19,36 +21,53 @@ static IS_ENABLED: Key<bool> = Key::new(
 const TREES_PER_PAGE: usize = 100;
 const BETWEEN_PAGES: Duration = Duration::from_secs(1);
 const BETWEEN_PASSES: Duration = Duration::from_secs(12 * 3600);
-/// The pause at startup, after a failure, and while the sweep does not run on this host.
+/// The pause at startup, after a failure, and while the sweep is disabled.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// Runs until dropped.
-pub(crate) async fn run(deps: WorkerDeps) {
-    let mut pause = IDLE;
-    loop {
-        tokio::time::sleep(pause).await;
-        pause = sweep_page(&deps).await;
+/// Sweeps one page in each run.
+pub(crate) struct HistorySweep {
+    store: Arc<dyn HistoryStore>,
+    settings: Settings,
+}
+
+impl HistorySweep {
+    pub fn new(deps: &WorkerDeps) -> Self {
+        Self {
+            store: deps.store.history.clone(),
+            settings: deps.settings.clone(),
+        }
     }
 }
 
-/// Returns the pause before the next page.
-async fn sweep_page(deps: &WorkerDeps) -> Duration {
-    if !deps.settings.get(&IS_ENABLED) || !deps.owns("history-sweep") {
-        return IDLE;
+impl Job for HistorySweep {
+    const NAME: &'static str = "history-sweep";
+    const RING_KEY: Option<&'static str> = Some("history-sweep");
+
+    fn first_run(&self) -> Next {
+        Next::After(IDLE)
     }
-    match deps.store.history.history_sweep(TREES_PER_PAGE).await {
-        Ok(page) => {
-            if 0 < page.deleted {
-                tracing::info!(histories = page.deleted, "deleted histories without a run");
-            }
-            match page.is_last {
-                true => BETWEEN_PASSES,
-                false => BETWEEN_PAGES,
-            }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        if !self.settings.get(&IS_ENABLED) {
+            run.skipped();
+            return Next::After(IDLE);
         }
-        Err(error) => {
-            tracing::warn!(%error, "cannot check a page of histories; the sweep continues later");
-            IDLE
+        match self.store.history_sweep(TREES_PER_PAGE).await {
+            Ok(page) => {
+                if 0 < page.deleted {
+                    tracing::info!(histories = page.deleted, "deleted histories without a run");
+                }
+                if page.is_last {
+                    Next::After(BETWEEN_PASSES)
+                } else {
+                    Next::After(BETWEEN_PAGES)
+                }
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot check a page of histories; the sweep continues later");
+                run.failed(error);
+                Next::After(IDLE)
+            }
         }
     }
 }

@@ -14,13 +14,9 @@ mod fixture;
 mod handover;
 mod history_sweep;
 
-use cluster_membership::{Membership, Role};
+use cluster_jobs::{Job, Jobs};
 use cluster_rpc::HistoryClient;
-use cluster_runtime::{
-    Settings,
-    clock::SharedClock,
-    task::{TaskKind, Tasks},
-};
+use cluster_runtime::{Settings, clock::SharedClock};
 use namespaces::{Clusters, Manager, Registry};
 use schema_store::{Atomicity, Store};
 
@@ -43,43 +39,21 @@ pub struct WorkerDeps {
     pub store: Store,
     /// Removes runs.
     pub history: HistoryClient,
-    /// Assigns each scan to one worker host.
-    pub membership: Membership,
 }
 
-impl WorkerDeps {
-    /// Whether the ring assigns `job` to this host. Two hosts can both own it while the ring changes.
-    fn owns(&self, job: &str) -> bool {
-        let ring = self.membership.ring(Role::Worker);
-        (ring.owner(job)).is_some_and(|owner| self.membership.is_me(owner))
-    }
-}
-
-/// Starts all jobs; they end with the task group.
-pub fn start(deps: WorkerDeps, tasks: &Tasks) {
-    let own = deps.clone();
-    tasks.spawn_restarting(TaskKind::Background, "handover-reconciler", move || {
-        handover::run(own.clone())
-    });
-    let own = deps.clone();
-    tasks.spawn_restarting(TaskKind::Background, "nexus-endpoints", move || {
-        endpoints::run(own.clone())
-    });
-    let own = deps.clone();
-    tasks.spawn_restarting(TaskKind::Background, "callback-keys", move || {
-        callback_keys::run(own.clone())
-    });
-    let own = deps.clone();
-    tasks.spawn_restarting(TaskKind::Background, "deployment-sweep", move || {
-        deployment_sweep::run(own.clone())
-    });
+/// Starts all jobs.
+pub fn start(deps: &WorkerDeps, jobs: &Jobs) {
+    spawn(jobs, deps, handover::HandoverExpiry::new);
+    spawn(jobs, deps, endpoints::EndpointCleanup::new);
+    spawn(jobs, deps, callback_keys::CallbackKeys::new);
+    spawn(jobs, deps, deployment_sweep::DeploymentSweep::new);
     if deps.store.execution.capabilities().atomicity == Atomicity::Partition {
-        let own = deps.clone();
-        tasks.spawn_restarting(TaskKind::Background, "history-sweep", move || {
-            history_sweep::run(own.clone())
-        });
+        spawn(jobs, deps, history_sweep::HistorySweep::new);
     }
-    tasks.spawn_restarting(TaskKind::Background, "namespace-deletion", move || {
-        deletion::run(deps.clone())
-    });
+    spawn(jobs, deps, deletion::NamespaceDeletion::new);
+}
+
+fn spawn<J: Job>(jobs: &Jobs, deps: &WorkerDeps, create: fn(&WorkerDeps) -> J) {
+    let deps = deps.clone();
+    jobs.spawn(move || create(&deps));
 }

@@ -3,70 +3,90 @@
 //! A failover's coverage goes first and its operation last, so that an interrupted pass neither
 //! leaves a complete ledger without its entries nor loses track of them.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use cluster_membership::{Membership, Role};
-use cluster_runtime::{TaskKind, Tasks};
+use cluster_jobs::{Job, Jobs, Next, Run};
+use cluster_runtime::{Settings, SharedClock};
+use namespaces::Registry;
 use proto_failover::meridian::failover::v1::{
     Disposition, LedgerCoverage, LedgerEntry, Operation, Outcome, PlanState,
 };
 use proto_ids::{NamespaceId, Timestamp};
 use proto_messages::time;
-use tokio::time::{Instant, sleep};
+use replication_peer::ledger::LedgerStore;
+use tokio::time::Instant;
 
 use crate::{
-    context::FailoverDeps, error::FailoverError, ledger::coverage::is_closed,
-    settings::RECORD_RETENTION,
+    error::FailoverError, ledger::coverage::is_closed, operation::log::OperationLog,
+    plan::store::PlanStore, settings::RECORD_RETENTION,
 };
 
 const SETTING_INTERVAL: Duration = Duration::from_secs(5);
 const PASS_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 const PAGE: usize = 50;
 
+#[derive(Clone)]
+pub(crate) struct RetentionDeps {
+    pub operations: OperationLog,
+    pub ledger: LedgerStore,
+    pub plans: PlanStore,
+    pub registry: Registry,
+    pub settings: Settings,
+    pub clock: SharedClock,
+}
+
+struct Retention {
+    deps: RetentionDeps,
+    last_pass: Option<Instant>,
+}
+
 /// One pass over all records.
 struct Pass<'a> {
-    deps: &'a FailoverDeps,
+    deps: &'a RetentionDeps,
     now: Timestamp,
     retention: Duration,
 }
 
-/// Runs the job on the frontend that the hash ring selects, until `tasks` stops.
-pub(crate) fn start(deps: Arc<FailoverDeps>, membership: Membership, tasks: &Tasks) {
-    tasks.spawn_restarting(TaskKind::Background, "failover-retention", move || {
-        run(deps.clone(), membership.clone())
+pub(crate) fn start(deps: RetentionDeps, jobs: &Jobs) {
+    jobs.spawn(move || Retention {
+        deps: deps.clone(),
+        last_pass: None,
     });
 }
 
-async fn run(deps: Arc<FailoverDeps>, membership: Membership) {
-    let mut last_pass: Option<Instant> = None;
-    loop {
-        sleep(SETTING_INTERVAL).await;
-        let retention = deps.cluster().settings.get(&RECORD_RETENTION);
+impl Job for Retention {
+    const NAME: &'static str = "failover-retention";
+    const RING_KEY: Option<&'static str> = Some("failover-retention");
+
+    fn first_run(&self) -> Next {
+        Next::After(SETTING_INTERVAL)
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        // The job runs more often than its passes, so that a shorter retention applies promptly.
+        let retention = self.deps.settings.get(&RECORD_RETENTION);
         let interval = (retention / 10).min(PASS_INTERVAL_MAX);
-        if retention.is_zero() || last_pass.is_some_and(|at| at.elapsed() < interval) {
-            continue;
+        if retention.is_zero() || self.last_pass.is_some_and(|at| at.elapsed() < interval) {
+            run.skipped();
+            return Next::After(SETTING_INTERVAL);
         }
-        let ring = membership.ring(Role::Frontend);
-        if ring
-            .owner("failover-retention")
-            .is_some_and(|owner| membership.is_me(owner))
-        {
-            last_pass = Some(Instant::now());
-            let pass = Pass {
-                deps: &deps,
-                now: deps.now(),
-                retention,
-            };
-            if let Err(error) = pass.run().await {
-                tracing::warn!(%error, "cannot delete the expired records of failovers");
-            }
+        self.last_pass = Some(Instant::now());
+        let pass = Pass {
+            deps: &self.deps,
+            now: Timestamp::from_nanos(self.deps.clock.now_nanos()),
+            retention,
+        };
+        if let Err(error) = pass.run().await {
+            tracing::warn!(%error, "cannot delete the expired records of failovers");
+            run.failed(error);
         }
+        Next::After(SETTING_INTERVAL)
     }
 }
 
 impl Pass<'_> {
     async fn run(&self) -> Result<(), FailoverError> {
-        let store = &self.deps.services().operations.store;
+        let store = &self.deps.operations.store;
         let mut next = store.namespace_after(None).await?;
         while let Some(id) = next {
             self.expire_namespace(&id).await?;
@@ -81,8 +101,8 @@ impl Pass<'_> {
     }
 
     async fn expire_namespace(&self, id: &str) -> Result<(), FailoverError> {
-        let log = &self.deps.services().operations;
-        let namespace = self.deps.services().registry.by_id(&id.into());
+        let log = &self.deps.operations;
+        let namespace = self.deps.registry.by_id(&id.into());
         let last_forced = namespace.map(|namespace| namespace.rewind_version.get());
         // An incomplete ledger may still get entries, so its age counts from its completion.
         let is_kept = |coverage: &LedgerCoverage| {

@@ -3,12 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
-use cluster_membership::Membership;
+use cluster_jobs::Jobs;
 use cluster_rpc::{
     guard::{check_speaks_for, not_shared},
     origin, status,
 };
-use cluster_runtime::{Metrics, TaskKind, Tasks};
+use cluster_runtime::Metrics;
 use namespaces::{Namespace, Refusal};
 use proto_failover::meridian::failover::v1::*;
 use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverService;
@@ -24,10 +24,14 @@ use crate::{
     error::FailoverError,
     extension::switchover::SOURCE_VERSION_HEADER,
     ledger::{delivery, query},
-    operation::{coordinator, unrecorded},
+    operation::{
+        coordinator,
+        unrecorded::{self, UnrecordedDeps},
+    },
     peer, plan,
     preflight::{checks, facts, gather, stock_failover},
-    readiness, retention,
+    readiness::{self, metrics::ReadinessMetrics},
+    retention::{self, RetentionDeps},
     watermark::source,
 };
 
@@ -44,28 +48,41 @@ const RUN_ID_BYTES_MAX: usize = 255;
 pub struct Failovers(Arc<FailoverDeps>);
 
 impl Failovers {
-    /// Creates the service, and runs its plans and its other jobs until `tasks` stops.
-    pub fn start(
-        deps: FailoverDeps,
-        membership: Membership,
-        metrics: Metrics,
-        tasks: &Tasks,
-    ) -> Arc<Self> {
+    /// Creates the service, and starts its jobs.
+    pub fn start(deps: FailoverDeps, metrics: Metrics, jobs: &Jobs) -> Arc<Self> {
         let deps = Arc::new(deps);
-        unrecorded::start(deps.clone(), tasks);
-        retention::start(deps.clone(), membership.clone(), tasks);
+        let services = deps.services();
+        let cluster = deps.cluster();
+        let unrecorded = UnrecordedDeps {
+            operations: services.operations.clone(),
+            watermarks: deps.watermarks.clone(),
+            registry: services.registry.clone(),
+            clusters: cluster.clusters.clone(),
+        };
+        unrecorded::start(unrecorded, jobs);
+        let retention = RetentionDeps {
+            operations: services.operations.clone(),
+            ledger: deps.ledger.clone(),
+            plans: deps.plans.clone(),
+            registry: services.registry.clone(),
+            settings: cluster.settings.clone(),
+            clock: cluster.env.clock.clone(),
+        };
+        retention::start(retention, jobs);
+        let membership = &deps.membership;
+        let tasks = jobs.tasks();
         crate::durability::start(deps.clone(), membership.clone(), tasks);
         automatic::controller::start(deps.clone(), membership.clone(), metrics, tasks);
-        plan::coordinator::start(deps.clone(), membership, tasks);
+        plan::coordinator::start(deps.clone(), cluster.clusters.clone(), jobs);
         Arc::new(Self(deps))
     }
 
-    /// Keeps the readiness metrics current until `tasks` stops.
-    pub fn export_metrics(&self, membership: Membership, metrics: Metrics, tasks: &Tasks) {
-        let deps = self.0.clone();
-        tasks.spawn_restarting(TaskKind::Background, "readiness-metrics", move || {
-            readiness::metrics::export(deps.clone(), membership.clone(), metrics.clone())
-        });
+    /// Starts the job that keeps the readiness metrics current.
+    pub fn export_metrics(&self, metrics: &Metrics, jobs: &Jobs) {
+        let registry = self.0.services().registry.clone();
+        let clusters = self.0.cluster().clusters.clone();
+        let job = ReadinessMetrics::new(self.0.clone(), registry, clusters, metrics);
+        jobs.spawn(move || job.clone());
     }
 
     /// Fails unless `target` is up and has the writes of the namespace, as `UpdateNamespace` requires

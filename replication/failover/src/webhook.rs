@@ -7,16 +7,19 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_membership::{Membership, Role};
+use cluster_jobs::{Job, Jobs, Next, Run, changed};
 use cluster_rpc::web::{WebClient, WebError};
-use cluster_runtime::{Settings, SharedClock, TaskKind, Tasks};
+use cluster_runtime::{Settings, SharedClock};
 use futures::{StreamExt, future::join_all, stream};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{FailoverVersion, NamespaceId, Timestamp};
 use proto_messages::time;
 use ring::hmac;
 use schema_store::{StoreError, record::RecordStore};
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 use crate::{
     records::{Records, hex},
@@ -31,8 +34,10 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 const CONCURRENCY: usize = 32;
+const RING_KEY: &str = "failover-webhook";
 
 /// The background job that sends the webhook.
+#[derive(Clone)]
 pub struct Webhook {
     /// Stores what was delivered.
     pub records: Arc<dyn RecordStore>,
@@ -40,8 +45,6 @@ pub struct Webhook {
     pub registry: Registry,
     /// The cluster directory.
     pub clusters: Clusters,
-    /// Assigns the job to one worker host.
-    pub membership: Membership,
     /// Sends the requests.
     pub web: WebClient,
     /// The URL and the secret's file.
@@ -74,6 +77,14 @@ struct Delivery {
     retry_at: Option<Instant>,
 }
 
+struct Announcer {
+    webhook: Webhook,
+    changes: watch::Receiver<u64>,
+    /// Each namespace backs off separately, because it can have its own receiver.
+    deliveries: BTreeMap<NamespaceId, Delivery>,
+    decisions: Delivery,
+}
+
 impl Delivery {
     fn is_due(&self) -> bool {
         self.retry_at.is_none_or(|at| at <= Instant::now())
@@ -85,53 +96,65 @@ impl Delivery {
     }
 }
 
-impl Webhook {
-    /// Runs the job until `tasks` stops.
-    pub fn start(self, tasks: &Tasks) {
-        let webhook = Arc::new(self);
-        tasks.spawn_restarting(TaskKind::Background, "failover-webhook", move || {
-            webhook.clone().run()
-        });
-    }
+impl Job for Announcer {
+    const NAME: &'static str = "failover-webhook";
+    const RING_KEY: Option<&'static str> = Some(RING_KEY);
 
-    async fn run(self: Arc<Self>) {
-        let mut changes = self.registry.watch();
-        let mut deliveries: BTreeMap<NamespaceId, Delivery> = BTreeMap::new();
-        let mut decisions = Delivery::default();
-        loop {
-            let mut rounds = Vec::new();
-            for namespace in self.namespaces() {
-                let delivery = deliveries.get(&namespace.id).copied().unwrap_or_default();
-                rounds.push(self.advance(namespace, delivery));
-            }
-            deliveries = stream::iter(rounds)
-                .buffer_unordered(CONCURRENCY)
-                .collect()
-                .await;
-            if decisions.is_due() {
-                match self.deliver_decisions().await {
-                    Ok(()) => decisions = Delivery::default(),
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot deliver the failover webhook; retrying");
-                        decisions.back_off();
-                    }
+    async fn run(&mut self, run: &Run) -> Next {
+        let mut rounds = Vec::new();
+        for namespace in self.webhook.namespaces() {
+            let delivery = self.deliveries.get(&namespace.id).copied();
+            rounds.push(
+                self.webhook
+                    .advance(namespace, delivery.unwrap_or_default(), run),
+            );
+        }
+        self.deliveries = stream::iter(rounds)
+            .buffer_unordered(CONCURRENCY)
+            .collect()
+            .await;
+        // A slow receiver may have taken so long that another host has the job by now.
+        if self.decisions.is_due() && run.owns(RING_KEY) {
+            match self.webhook.deliver_decisions().await {
+                Ok(()) => self.decisions = Delivery::default(),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot deliver the failover webhook; retrying");
+                    run.failed(error);
+                    self.decisions.back_off();
                 }
             }
-            // Without a change, the next round performs the retries.
-            let _ = timeout(BACKOFF_MIN, changes.changed()).await;
+        } else {
+            run.skipped();
         }
+        // Without a change, the next run performs the retries.
+        Next::WhenWokenOrAfter(BACKOFF_MIN)
     }
 
-    fn is_owner(&self) -> bool {
-        let ring = self.membership.ring(Role::Worker);
-        let owner = ring.owner("failover-webhook");
-        owner.is_some_and(|owner| self.membership.is_me(owner))
+    async fn woken(&mut self) {
+        changed(&mut self.changes).await;
+    }
+
+    fn not_elected(&mut self) {
+        self.deliveries.clear();
+        self.decisions = Delivery::default();
+    }
+}
+
+impl Webhook {
+    /// Starts the job.
+    pub fn start(self, jobs: &Jobs) {
+        jobs.spawn(move || Announcer {
+            webhook: self.clone(),
+            changes: self.registry.watch(),
+            deliveries: BTreeMap::new(),
+            decisions: Delivery::default(),
+        });
     }
 
     /// Delivers one page of the outbox, and returns the first error.
     async fn deliver_decisions(&self) -> Result<(), DeliveryError> {
         let synchronous = self.registry.synchronous();
-        if !self.is_owner() || synchronous.values().all(|n| self.url(n).is_empty()) {
+        if synchronous.values().all(|n| self.url(n).is_empty()) {
             return Ok(());
         }
         let outbox = &decisions::outbox(self.records.clone());
@@ -155,9 +178,6 @@ impl Webhook {
     }
 
     fn namespaces(&self) -> Vec<Arc<Namespace>> {
-        if !self.is_owner() {
-            return Vec::new();
-        }
         let mut all = self.registry.all();
         all.retain(|n| {
             !n.failover_history.is_empty() && !n.is_deleted() && !self.url(n).is_empty()
@@ -175,6 +195,7 @@ impl Webhook {
         &self,
         namespace: Arc<Namespace>,
         mut delivery: Delivery,
+        run: &Run,
     ) -> (NamespaceId, Delivery) {
         let now = Timestamp::from_nanos(self.clock.now_nanos());
         let pending = namespace
@@ -198,9 +219,12 @@ impl Webhook {
                 }
                 Err(error) => {
                     tracing::warn!(namespace = %namespace.name, %error, "cannot deliver the failover webhook; retrying");
+                    run.failed(error);
                     delivery.back_off();
                 }
             }
+        } else if pending.is_some() {
+            run.skipped();
         }
         (namespace.id.clone(), delivery)
     }

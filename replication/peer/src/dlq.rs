@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use cluster_jobs::{Job, Jobs, Next, Run};
 use namespaces::Clusters;
 use prometheus::IntGaugeVec;
 use proto_ids::ClusterName;
@@ -71,6 +72,28 @@ pub struct DlqEntry {
     pub id: i64,
     /// The dead letter.
     pub entry: DeadLetter,
+}
+
+#[derive(Clone)]
+struct EntryCount {
+    dlq: ReplicationDlq,
+    clusters: Clusters,
+    meter: IntGaugeVec,
+}
+
+impl Job for EntryCount {
+    const NAME: &'static str = "dead-letter-count";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        match self.dlq.queues.queue_list("").await {
+            Ok(queues) => self.dlq.measure(&queues, &self.clusters, &self.meter),
+            Err(error) => {
+                tracing::warn!(%error, "cannot count the dead-letter queue entries");
+                run.failed(error);
+            }
+        }
+        Next::After(MEASURE_EVERY)
+    }
 }
 
 impl ReplicationDlq {
@@ -256,15 +279,14 @@ impl ReplicationDlq {
         Ok(Some(listed.collect()))
     }
 
-    /// Tells at intervals how many entries there are, from and to each cluster that is known. Never returns.
-    pub async fn keep_measuring(self, clusters: Clusters, meter: IntGaugeVec) {
-        loop {
-            match self.queues.queue_list("").await {
-                Ok(queues) => self.measure(&queues, &clusters, &meter),
-                Err(error) => tracing::warn!(%error, "cannot count the dead-letter queue entries"),
-            }
-            tokio::time::sleep(MEASURE_EVERY).await;
-        }
+    /// Starts the job that exports the number of entries from and to each known cluster.
+    pub fn export_metrics(&self, clusters: Clusters, meter: IntGaugeVec, jobs: &Jobs) {
+        let job = EntryCount {
+            dlq: self.clone(),
+            clusters,
+            meter,
+        };
+        jobs.spawn(move || job.clone());
     }
 
     fn measure(&self, queues: &[Held], clusters: &Clusters, meter: &IntGaugeVec) {

@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_jobs::{Job, Jobs, Next, Run};
 use cluster_membership::{HostEntry, Roster};
-use cluster_runtime::{TaskKind, Tasks};
 use namespaces::{ClusterInfo, Clusters, clusters::release};
 use proto_ids::{ClusterName, Release};
 use proto_replication::{
@@ -19,27 +19,39 @@ const POLL_EVERY: Duration = Duration::from_secs(10);
 /// How long a status request waits for the list of hosts.
 const HOSTS_WITHIN: Duration = Duration::from_secs(2);
 
-/// Polls the remote clusters until the task group stops. Each response also records the time of
+struct ReleasePoller {
+    remotes: Remotes,
+    polled: Vec<Arc<ClusterInfo>>,
+}
+
+/// Starts the job that polls the remote clusters. Each response also records the time of
 /// last contact.
 ///
 /// Every frontend polls for itself, starting immediately, because it must know of a level 1 peer
 /// before it hands out task tokens.
-pub fn start(remotes: Remotes, tasks: &Tasks) {
-    tasks.spawn_restarting(TaskKind::Background, "peer-releases", move || {
-        let remotes = remotes.clone();
-        async move {
-            loop {
-                let peers = remotes.clusters().remotes();
-                let polls = peers.iter().map(|peer| poll(&remotes, &peer.name));
-                futures::future::join_all(polls).await;
-                tokio::select! {
-                    biased;
-                    () = tokio::time::sleep(POLL_EVERY) => {}
-                    () = wait_for_new_peer(remotes.clusters(), &peers) => {}
-                }
-            }
-        }
+pub fn start(remotes: Remotes, jobs: &Jobs) {
+    jobs.spawn(move || ReleasePoller {
+        remotes: remotes.clone(),
+        polled: Vec::new(),
     });
+}
+
+impl Job for ReleasePoller {
+    const NAME: &'static str = "peer-releases";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        self.polled = self.remotes.clusters().remotes();
+        let polls = self
+            .polled
+            .iter()
+            .map(|peer| poll(&self.remotes, &peer.name, run));
+        futures::future::join_all(polls).await;
+        Next::WhenWokenOrAfter(POLL_EVERY)
+    }
+
+    async fn woken(&mut self) {
+        wait_for_new_peer(self.remotes.clusters(), &self.polled).await;
+    }
 }
 
 /// Returns when a cluster is connected that is not in `known`.
@@ -53,10 +65,11 @@ async fn wait_for_new_peer(clusters: &Clusters, known: &[Arc<ClusterInfo>]) {
 }
 
 /// Keeps the stored release on failure. Replication itself reports an unreachable cluster.
-async fn poll(remotes: &Remotes, cluster: &ClusterName) {
-    let polled = tokio::time::timeout(CALL_TIMEOUT, update(remotes, cluster)).await;
-    if let Ok(Err(status)) = polled {
-        tracing::debug!(remote_cluster = %cluster, %status, "cannot update the release");
+async fn poll(remotes: &Remotes, cluster: &ClusterName, run: &Run) {
+    match tokio::time::timeout(CALL_TIMEOUT, update(remotes, cluster)).await {
+        Ok(Ok(())) => {}
+        Ok(Err(status)) => run.failed(format!("cluster {cluster}: {}", status.message())),
+        Err(_) => run.failed(format!("cluster {cluster} did not respond in time")),
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use cluster_jobs::{Job, Next, Run};
 use cluster_shard::{Shard, Txn};
 use namespaces::Namespace;
 use proto_ids::{FailoverVersion, RunKey};
@@ -13,28 +14,39 @@ use super::{absorb, context::Applier, error::ApplyError, status};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-impl Applier {
-    /// Runs on every history host.
-    pub(crate) async fn flush_deposed_forever(self) {
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            let mut namespaces = self.deps().registry.all();
-            namespaces.retain(|namespace| self.may_be_deposed(namespace));
-            if namespaces.is_empty() {
-                continue;
-            }
-            let ids = BTreeSet::from_iter(namespaces.iter().map(|namespace| &namespace.id));
-            for shard in self.deps().shards.owned() {
-                let runs = shard.runs_with_buffered_events();
-                for key in runs.iter().filter(|key| ids.contains(&key.namespace_id)) {
-                    if let Err(error) = self.flush_deposed(&shard, key).await {
-                        tracing::debug!(run = %key, %error, "cannot flush buffered events; retrying");
-                    }
+/// Runs on every history host.
+pub(crate) struct DeposedBuffers {
+    pub applier: Applier,
+}
+
+impl Job for DeposedBuffers {
+    const NAME: &'static str = "deposed-buffers";
+
+    fn first_run(&self) -> Next {
+        Next::After(INTERVAL)
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let applier = &self.applier;
+        let mut namespaces = applier.deps().registry.all();
+        namespaces.retain(|namespace| applier.may_be_deposed(namespace));
+        if namespaces.is_empty() {
+            return Next::After(INTERVAL);
+        }
+        let ids = BTreeSet::from_iter(namespaces.iter().map(|namespace| &namespace.id));
+        for shard in applier.deps().shards.owned() {
+            let runs = shard.runs_with_buffered_events();
+            for key in runs.iter().filter(|key| ids.contains(&key.namespace_id)) {
+                if let Err(error) = applier.flush_deposed(&shard, key).await {
+                    run.failed(format!("run {key}: {}", error.message()));
                 }
             }
         }
+        Next::After(INTERVAL)
     }
+}
 
+impl Applier {
     fn may_be_deposed(&self, namespace: &Namespace) -> bool {
         namespace.rewind_version != FailoverVersion::default()
             && !namespace.is_active_in(&self.deps().clusters.current_name())

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use cluster_membership::Role;
-use cluster_runtime::Key;
+use cluster_jobs::{Job, Next, Run};
+use cluster_rpc::ReplicationClient;
+use cluster_runtime::{Key, Settings};
+use namespaces::Clusters;
 use proto_replication::meridian::replication::v1::DeadLetter;
-use replication_peer::remotes;
+use replication_peer::{dlq::ReplicationDlq, remotes};
 use tonic::Code;
-
-use super::context::PullerDeps;
 
 /// How often dead letters are tried again.
 pub static RETRY_EVERY: Key<Duration> = Key::new(
@@ -26,27 +26,44 @@ pub(crate) fn was_denied(reason: &str) -> bool {
     reason.starts_with(&format!("{:?}", Code::PermissionDenied))
 }
 
-/// Never returns.
-pub(super) async fn keep_trying(deps: PullerDeps) {
-    loop {
-        let every = deps.settings.get(&RETRY_EVERY);
-        tokio::time::sleep(if every.is_zero() { LOOK_EVERY } else { every }).await;
-        if deps.settings.get(&RETRY_EVERY).is_zero() {
-            continue;
+#[derive(Clone)]
+pub(super) struct DeadLetterRetry {
+    pub dead_letters: ReplicationDlq,
+    pub clusters: Clusters,
+    pub replication: ReplicationClient,
+    pub settings: Settings,
+}
+
+impl DeadLetterRetry {
+    fn after_interval(&self) -> Next {
+        let every = self.settings.get(&RETRY_EVERY);
+        Next::After(if every.is_zero() { LOOK_EVERY } else { every })
+    }
+}
+
+impl Job for DeadLetterRetry {
+    const NAME: &'static str = "dead-letter-retry";
+
+    fn first_run(&self) -> Next {
+        self.after_interval()
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        if self.settings.get(&RETRY_EVERY).is_zero() {
+            run.skipped();
+            return self.after_interval();
         }
-        let ring = deps.membership.ring(Role::Worker);
-        for remote in deps.remotes.clusters().remotes() {
+        for remote in self.clusters.remotes() {
             let remote_cluster = remote.name.as_str();
-            let owner = ring.owner(&format!("dead-letters/{remote_cluster}"));
-            if !owner.is_some_and(|owner| deps.membership.is_me(owner))
-                || !remotes::may_replicate(&remote, &deps.settings)
+            if !run.owns(&format!("dead-letters/{remote_cluster}"))
+                || !remotes::may_replicate(&remote, &self.settings)
             {
                 continue;
             }
             let is_allowed = |letter: &DeadLetter| !was_denied(&letter.reason);
-            match deps
+            match self
                 .dead_letters
-                .replay_if(remote_cluster, is_allowed, i64::MAX, &deps.replication)
+                .replay_if(remote_cluster, is_allowed, i64::MAX, &self.replication)
                 .await
             {
                 Ok(tried) if tried.done == 0 => {}
@@ -57,10 +74,9 @@ pub(super) async fn keep_trying(deps: PullerDeps) {
                         "replayed tasks from the dead-letter queue"
                     )
                 }
-                Err(error) => {
-                    tracing::debug!(remote_cluster, %error, "dead letters cannot be tried now")
-                }
+                Err(error) => run.failed(format!("cluster {remote_cluster}: {error}")),
             }
         }
+        self.after_interval()
     }
 }

@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_jobs::{Job, Next, Run};
 use cluster_shard::Shard;
 use proto_ids::{ClusterName, TaskId};
 use proto_messages::temporal::server::api::persistence::v1::ReplicationTaskInfo;
@@ -14,9 +15,17 @@ use crate::metrics::Sending;
 /// How often rows are tried again.
 pub(crate) const AGAIN_EVERY: Duration = Duration::from_secs(30);
 
-/// Tries for ever.
-pub(super) async fn keep_trying(host: Arc<ReplicationHost>, meters: Sending) {
-    loop {
+#[derive(Clone)]
+pub(super) struct UnsentRetry {
+    pub host: Arc<ReplicationHost>,
+    pub meters: Sending,
+}
+
+impl Job for UnsentRetry {
+    const NAME: &'static str = "replication-set-aside";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let Self { host, meters } = self;
         for remote in host.deps.clusters.all() {
             if remote.name == host.deps.clusters.current_name() {
                 continue;
@@ -24,12 +33,13 @@ pub(super) async fn keep_trying(host: Arc<ReplicationHost>, meters: Sending) {
             if let Err(error) = host.try_again(&remote.name).await {
                 tracing::warn!(remote_cluster = %remote.name, %error,
                     "cannot read the unsent tasks in the dead-letter queue; retrying");
+                run.failed(error.message());
             }
             let lacking = host.aside.total(&remote.name).unwrap_or(-1);
             let labels = &[remote.name.as_str()];
             meters.unsent_rows.with_label_values(labels).set(lacking);
         }
-        tokio::time::sleep(AGAIN_EVERY).await;
+        Next::After(AGAIN_EVERY)
     }
 }
 

@@ -10,6 +10,7 @@ use std::{
 };
 
 use cluster_core::{Task, TaskKind};
+use cluster_jobs::{Job, Next, Run};
 use cluster_shard::{QueuedTask, Shard};
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use proto_ids::{ClusterName, NamespaceId, RunKey, ShardId, TaskId, Timestamp};
@@ -28,12 +29,31 @@ const CONCURRENCY: usize = 8;
 /// For each released task of a shard, by key: the end of the queue after its copy was added.
 type Released = BTreeMap<String, TaskId>;
 
-/// Runs forever. While no task is held, it reads only memory.
-pub(super) async fn release_forever(host: Arc<ReplicationHost>) {
-    let mut released: BTreeMap<ShardId, Released> = BTreeMap::new();
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let mut before = std::mem::take(&mut released);
+/// While no task is held, this job reads only memory.
+pub(super) struct HeldTaskRelease {
+    host: Arc<ReplicationHost>,
+    released: BTreeMap<ShardId, Released>,
+}
+
+impl HeldTaskRelease {
+    pub fn new(host: Arc<ReplicationHost>) -> Self {
+        Self {
+            host,
+            released: BTreeMap::new(),
+        }
+    }
+}
+
+impl Job for HeldTaskRelease {
+    const NAME: &'static str = "held-task-release";
+
+    fn first_run(&self) -> Next {
+        Next::After(POLL_INTERVAL)
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let host = &self.host;
+        let mut before = std::mem::take(&mut self.released);
         let mut shards = host.deps.shards.owned();
         shards.retain(|shard| !host.deps.held.has_none(shard));
         let shards = shards.into_iter().map(|shard| {
@@ -41,13 +61,14 @@ pub(super) async fn release_forever(host: Arc<ReplicationHost>) {
             let host = host.clone();
             async move {
                 if let Err(error) = host.release(&shard, &mut of_shard).await {
-                    tracing::debug!(shard = %shard.id(), %error, "cannot release held tasks; will retry");
+                    run.failed(format!("shard {}: {}", shard.id(), error.message()));
                 }
                 (shard.id(), of_shard)
             }
         });
         let shards: Vec<_> = shards.collect();
-        released = stream::iter(shards).buffered(CONCURRENCY).collect().await;
+        self.released = stream::iter(shards).buffered(CONCURRENCY).collect().await;
+        Next::After(POLL_INTERVAL)
     }
 }
 

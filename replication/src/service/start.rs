@@ -1,15 +1,20 @@
-//! Builds the replication services of a history host and starts their background tasks.
+//! Builds the replication services of a history host and starts their background jobs.
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_jobs::{Job, Jobs, Next, Run};
 use cluster_rpc::ReplicationClient;
-use cluster_runtime::TaskKind;
+use cluster_runtime::SharedClock;
 use cluster_shard::Executors;
+use namespaces::Registry;
+use proto_ids::Timestamp;
+use replication_peer::replaced::ReplacedCopies;
 
 use super::{HostDeps, ReplicationHost, aside, held, pace, standing, stores::Stores};
 use crate::{
     apply::{
-        Applier, ApplyDeps, InheritedTaskExecutor, LedgerExecutor, ReapplyExecutor, RepairLimiter,
+        Applier, ApplyDeps, DeposedBuffers, InheritedTaskExecutor, LedgerExecutor, ReapplyExecutor,
+        RepairLimiter,
     },
     metrics::{Sending, Sent},
     sender::{Senders, UnsentRows},
@@ -21,9 +26,23 @@ const COUNT_EVERY: Duration = Duration::from_secs(5);
 /// How often expired replaced copies are deleted.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
 
+#[derive(Clone)]
+struct ProgressMetrics {
+    host: Arc<ReplicationHost>,
+    meters: Sent,
+}
+
+/// Runs on every history host: there are usually no copies, and a deletion can be repeated.
+#[derive(Clone)]
+struct ReplacedCopyExpiry {
+    copies: ReplacedCopies,
+    registry: Registry,
+    clock: SharedClock,
+}
+
 impl ReplicationHost {
     /// The services over the shards of this process.
-    pub fn new(mut deps: HostDeps) -> Arc<Self> {
+    pub fn new(mut deps: HostDeps, jobs: &Jobs) -> Arc<Self> {
         deps.shards = deps.shards.unconfirmed();
         let applier = Applier::new(ApplyDeps {
             shards: deps.shards.clone(),
@@ -46,9 +65,7 @@ impl ReplicationHost {
         );
         let own = deps.clusters.current_name();
         let aside = UnsentRows::new(deps.dead_letters.clone(), own, deps.clock.clone());
-        let tasks = deps.tasks.clone();
-        tasks.count_restarts(&deps.metrics);
-        let meters = Sent::new(&deps.metrics);
+        deps.tasks.count_restarts(&deps.metrics);
         let host = Arc::new(Self {
             deps,
             applier,
@@ -57,44 +74,34 @@ impl ReplicationHost {
             stores: Stores::default(),
             sent_again: pace::Pace::new(),
         });
-        let counted = host.clone();
-        tasks.spawn_restarting(TaskKind::Background, "replication-standing", move || {
-            let (counted, meters) = (counted.clone(), meters.clone());
-            async move {
-                loop {
-                    tokio::time::sleep(COUNT_EVERY).await;
-                    standing::count(&counted, &meters).await;
-                }
-            }
-        });
-        let (tried, meters) = (host.clone(), Sending::new(&host.deps.metrics));
-        tasks.spawn_restarting(TaskKind::Background, "replication-set-aside", move || {
-            aside::keep_trying(tried.clone(), meters.clone())
-        });
-        let flushing = host.applier.clone();
-        tasks.spawn_restarting(TaskKind::Background, "deposed-buffers", move || {
-            flushing.clone().flush_deposed_forever()
-        });
-        let releasing = host.clone();
-        tasks.spawn_restarting(TaskKind::Background, "held-task-release", move || {
-            held::release_forever(releasing.clone())
-        });
-        let expiring = host.clone();
-        tasks.spawn_restarting(TaskKind::Background, "replaced-copy-expiry", move || {
-            expiring.clone().expire_replaced_copies()
-        });
+        host.start_jobs(jobs);
         host
     }
 
-    /// Runs on every history host: there are usually no copies, and a deletion can be repeated.
-    async fn expire_replaced_copies(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(EXPIRE_EVERY).await;
-            let expired = self.deps.replaced.expire(&self.deps.registry, self.now());
-            if let Err(error) = expired.await {
-                tracing::info!(%error, "cannot delete expired replaced copies; will retry");
-            }
-        }
+    fn start_jobs(self: &Arc<Self>, jobs: &Jobs) {
+        let deps = &self.deps;
+        let progress = ProgressMetrics {
+            host: self.clone(),
+            meters: Sent::new(&deps.metrics),
+        };
+        jobs.spawn(move || progress.clone());
+        let unsent = aside::UnsentRetry {
+            host: self.clone(),
+            meters: Sending::new(&deps.metrics),
+        };
+        jobs.spawn(move || unsent.clone());
+        let applier = self.applier.clone();
+        jobs.spawn(move || DeposedBuffers {
+            applier: applier.clone(),
+        });
+        let host = self.clone();
+        jobs.spawn(move || held::HeldTaskRelease::new(host.clone()));
+        let expiry = ReplacedCopyExpiry {
+            copies: deps.replaced.clone(),
+            registry: deps.registry.clone(),
+            clock: deps.clock.clone(),
+        };
+        jobs.spawn(move || expiry.clone());
     }
 
     /// Adds the executors of the tasks that reapply losing events and record them in the ledger.
@@ -106,5 +113,34 @@ impl ReplicationHost {
             transfer: Arc::new(InheritedTaskExecutor::new(applier(), executors.transfer)),
             timer: Arc::new(LedgerExecutor::new(applier(), timer, shards)),
         }
+    }
+}
+
+impl Job for ProgressMetrics {
+    const NAME: &'static str = "replication-standing";
+
+    fn first_run(&self) -> Next {
+        Next::After(COUNT_EVERY)
+    }
+
+    async fn run(&mut self, _: &Run) -> Next {
+        standing::count(&self.host, &self.meters).await;
+        Next::After(COUNT_EVERY)
+    }
+}
+
+impl Job for ReplacedCopyExpiry {
+    const NAME: &'static str = "replaced-copy-expiry";
+
+    fn first_run(&self) -> Next {
+        Next::After(EXPIRE_EVERY)
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let now = Timestamp::from_nanos(self.clock.now_nanos());
+        if let Err(error) = self.copies.expire(&self.registry, now).await {
+            run.failed(error);
+        }
+        Next::After(EXPIRE_EVERY)
     }
 }

@@ -208,18 +208,21 @@ async fn world_with(settings: Settings) -> World {
     let replication = ReplicationClient::local(1);
     replication.set_local(applier.clone(), Arc::new(NoAdmin));
     let dlq = ReplicationDlq::new(MemoryStore::new().store().queue, "west".into());
-    let pullers = Pullers::start(PullerDeps {
+    let membership = Membership::alone(me);
+    let jobs = crate::world::jobs(&membership, Role::Worker, &tasks);
+    let deps = PullerDeps {
         unreachable: tokio::sync::watch::Sender::default().subscribe(),
         remotes: Remotes::new(clusters, channels),
         registry: namespaces::Registry::fixed(Vec::new()),
-        membership: Membership::alone(me),
+        membership,
         replication: replication.clone(),
         dead_letters: dlq.clone(),
         clock: env().clock,
         settings,
         metrics: Metrics::new(),
         tasks: tasks.clone(),
-    });
+    };
+    let pullers = Pullers::start(deps, &jobs);
     World {
         opened,
         applier,

@@ -23,6 +23,7 @@ use cluster_core::{
     },
 };
 use cluster_history::HostAdmin;
+use cluster_jobs::{Election, Jobs};
 use cluster_membership::{Member, Membership, Role, Roster};
 use cluster_rpc::{
     ChannelOptions, Channels, ReplicationClient, Security,
@@ -228,7 +229,7 @@ async fn cluster(
     let remotes = Remotes::new(clusters.clone(), channels);
     let dlq = ReplicationDlq::new(store.queue.clone(), name.clone());
     let replaced = ReplacedCopies::new(store.record.clone());
-    let host = ReplicationHost::new(HostDeps {
+    let deps = HostDeps {
         replaced: replaced.clone(),
         ledger: LedgerStore::new(store.record.clone()),
         held: HeldTasks::new(store.record.clone(), clusters.clone(), env.clock.clone()),
@@ -251,7 +252,8 @@ async fn cluster(
             settings: settings.clone(),
             address: at.to_string(),
         }),
-    });
+    };
+    let host = ReplicationHost::new(deps, &jobs(&membership, Role::History, &tasks));
     let client = ReplicationClient::local(shard_count);
     client.set_local(host.clone(), host.clone());
     let verifications = VerificationStore::new(store.queue.clone());
@@ -385,7 +387,7 @@ impl Cluster {
     /// Starts to pull, and waits until all streams stand.
     pub async fn pull(&self) -> Pulling {
         let tasks = self.tasks.child("pulling");
-        let pullers = Pullers::start(PullerDeps {
+        let deps = PullerDeps {
             unreachable: tokio::sync::watch::Sender::default().subscribe(),
             remotes: self.remotes.clone(),
             registry: self.registry.clone(),
@@ -396,7 +398,8 @@ impl Cluster {
             settings: Settings::new(),
             metrics: Metrics::new(),
             tasks: tasks.clone(),
-        });
+        };
+        let pullers = Pullers::start(deps, &jobs(&self.membership, Role::Worker, &tasks));
         until("streams stand", || async {
             let all = pullers.status();
             !all.is_empty() && all.iter().all(|s| s.connected)
@@ -408,9 +411,8 @@ impl Cluster {
     /// Sends other clusters what they lack, until the answer is dropped.
     pub fn resync(&self) -> Pulling {
         let tasks = self.tasks.child("resync");
-        resync::start(ResyncDeps {
+        let deps = ResyncDeps {
             remotes: self.remotes.clone(),
-            membership: self.membership.clone(),
             shards: self.client.clone(),
             registry: self.registry.clone(),
             store: self.verifications.clone(),
@@ -418,7 +420,8 @@ impl Cluster {
             settings: self.settings.clone(),
             metrics: Metrics::new(),
             tasks: tasks.clone(),
-        });
+        };
+        resync::start(deps, &jobs(&self.membership, Role::Worker, &tasks));
         Pulling(tasks)
     }
 
@@ -699,4 +702,9 @@ pub fn outline(events: &[HistoryEvent]) -> Vec<(i64, i64, String)> {
         .iter()
         .map(|e| (e.event_id, e.version, name(e)))
         .collect()
+}
+
+pub fn jobs(membership: &Membership, role: Role, tasks: &Tasks) -> Jobs {
+    let election = Election::new(membership, role);
+    Jobs::new(election, env().clock, &Metrics::new(), tasks)
 }

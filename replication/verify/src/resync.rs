@@ -11,9 +11,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_membership::Role;
-use cluster_runtime::TaskKind;
+use cluster_jobs::{Job, Jobs, Next, Run, changed};
 use proto_ids::ClusterName;
+use tokio::sync::watch;
 
 mod backfill;
 mod backoff;
@@ -32,39 +32,49 @@ mod state;
 
 pub use context::ResyncDeps;
 
-use context::{Context, Job};
+use context::{Context, ScopedTask};
 
 /// How often the verifiers of this host are matched with the cluster list.
 const RECONCILE_EVERY: Duration = Duration::from_secs(10);
 
-/// Starts the standing verification as a task of `deps.tasks`.
-pub fn start(deps: ResyncDeps) {
-    let tasks = deps.tasks.clone();
+/// Keeps one verifier running for each remote cluster that the ring assigns to this host.
+struct Reconciler {
+    context: Arc<Context>,
+    directory: watch::Receiver<u64>,
+    running: BTreeMap<ClusterName, ScopedTask>,
+}
+
+/// Starts the standing verification.
+pub fn start(deps: ResyncDeps, jobs: &Jobs) {
     let context = Arc::new(Context::new(deps));
-    tasks.spawn_restarting(TaskKind::Background, "resync", move || {
-        reconcile_forever(context.clone())
+    jobs.spawn(move || Reconciler {
+        context: context.clone(),
+        directory: context.deps.remotes.clusters().watch(),
+        running: BTreeMap::new(),
     });
 }
 
-/// Keeps one verifier running for each remote cluster that the ring assigns to this host.
-async fn reconcile_forever(context: Arc<Context>) {
-    let deps = &context.deps;
-    let clusters = deps.remotes.clusters();
-    let (mut ring, mut directory) = (deps.membership.watch(Role::Worker), clusters.watch());
-    let mut running: BTreeMap<ClusterName, Job> = BTreeMap::new();
-    loop {
+impl Job for Reconciler {
+    const NAME: &'static str = "resync";
+    const WAKES_ON_RING_CHANGE: bool = true;
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let context = &self.context;
+        let running = &mut self.running;
+        let deps = &context.deps;
+        let clusters = deps.remotes.clusters();
         let removed = running.keys().filter(|name| clusters.get(name).is_none());
         for cluster in removed.cloned().collect::<Vec<_>>() {
             running.remove(&cluster);
             context.meters.clear(cluster.as_str());
             if let Err(error) = deps.store.delete(&cluster).await {
-                tracing::debug!(remote_cluster = %cluster, %error, "cannot delete the verification record of a removed cluster");
+                run.failed(format!("cannot delete the record of {cluster}: {error}"));
             }
         }
-        running.retain(|_, job| !job.is_finished());
+        running.retain(|_, task| !task.is_finished());
         for remote in clusters.remotes() {
             let name = &remote.name;
-            if !is_assigned_here(deps, name) {
+            if !run.owns(&format!("verify/{name}")) {
                 running.remove(name);
                 context.meters.clear(name.as_str());
             } else if !running.contains_key(name) {
@@ -75,17 +85,10 @@ async fn reconcile_forever(context: Arc<Context>) {
                 );
             }
         }
-        tokio::select! {
-            biased;
-            Ok(()) = ring.changed() => {}
-            Ok(()) = directory.changed() => {}
-            () = tokio::time::sleep(RECONCILE_EVERY) => {}
-        }
+        Next::WhenWokenOrAfter(RECONCILE_EVERY)
     }
-}
 
-fn is_assigned_here(deps: &ResyncDeps, cluster: &ClusterName) -> bool {
-    let ring = deps.membership.ring(Role::Worker);
-    let owner = ring.owner(&format!("verify/{cluster}"));
-    owner.is_some_and(|owner| deps.membership.is_me(owner))
+    async fn woken(&mut self) {
+        changed(&mut self.directory).await;
+    }
 }

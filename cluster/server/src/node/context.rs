@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 use anyhow::Context;
 use cluster_audit::{Action, Actor, AuditLog};
 use cluster_authorization::Authorization;
+use cluster_jobs::{Election, Jobs};
 use cluster_membership::{Join, KeySource, Keys, Member, Membership, Role, Roster, StoreContacts};
 use cluster_rpc::{
     Channels, ClusterToken,
@@ -243,6 +244,12 @@ impl NodeContext {
     pub(super) fn roster(&self, membership: &Membership) -> Roster {
         let release = self.env.release.clone();
         Roster::new(membership.clone(), release, self.contacts.clone())
+    }
+
+    /// The driver of a service's background jobs, which run until `tasks` stops.
+    pub(super) fn jobs(&self, membership: &Membership, role: Role, tasks: &Tasks) -> Jobs {
+        let election = Election::new(membership, role);
+        Jobs::new(election, self.env.clock.clone(), &self.metrics, tasks)
     }
 
     /// The keys of gossip, which may change while this process runs.

@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use async_trait::async_trait;
 use cluster_audit::Actor;
 use cluster_frontend::FailoverHooks;
-use cluster_membership::Membership;
+use cluster_jobs::Jobs;
+use cluster_membership::{Membership, Role};
 use cluster_probe::Probe;
 use cluster_rpc::{ReplicationClient, tuned};
 use cluster_runtime::Tasks;
@@ -51,7 +52,7 @@ impl FailoverState {
                 records.clone(),
                 membership.clone(),
                 env.clock.clone(),
-                &tasks,
+                &context.jobs(membership, Role::Frontend, &tasks),
             ),
             operations: OperationLog::new(
                 records.clone(),
@@ -73,6 +74,7 @@ impl FailoverState {
         mount: &mut RoutesBuilder,
         tasks: &Tasks,
     ) {
+        let jobs = context.jobs(membership, Role::Frontend, tasks);
         let archival_failures = context.watch_archival(tasks);
         let extension = Extension::new(ExtensionDeps {
             operations: self.operations.clone(),
@@ -103,7 +105,7 @@ impl FailoverState {
                     context.remotes(),
                     context.registry.clone(),
                     shards.clone(),
-                    tasks,
+                    &jobs,
                 );
                 let pauses = context.pause_warnings();
                 Arc::new(move || {
@@ -125,16 +127,11 @@ impl FailoverState {
             )
         }));
         let deps = self.deps(context, membership, extension, archival_failures);
-        let service = Failovers::start(
-            deps,
-            membership.clone(),
-            context.metrics.clone(),
-            &tasks.child("plans"),
-        );
+        let service = Failovers::start(deps, context.metrics.clone(), &jobs);
         self.service.get_or_init(|| Arc::downgrade(&service));
         // Nothing scrapes a simulated cluster.
         if !context.env.is_simulated {
-            service.export_metrics(membership.clone(), context.metrics.clone(), tasks);
+            service.export_metrics(&context.metrics, &jobs);
         }
         mount.add_service(ByMethod::new(|limit| {
             tuned!(FailoverServiceServer::from_arc(service.clone()), limit)
@@ -197,7 +194,7 @@ impl FailoverHooks for FailoverState {
 }
 
 /// Starts the jobs of the worker role.
-pub(super) fn start_jobs(context: &NodeContext, membership: &Membership, tasks: &Tasks) {
+pub(super) fn start_jobs(context: &NodeContext, membership: &Membership, jobs: &Jobs) {
     let watermarks = WatermarkPoller {
         store: WatermarkStore::new(context.store.record.clone()),
         remotes: context.remotes(),
@@ -207,17 +204,16 @@ pub(super) fn start_jobs(context: &NodeContext, membership: &Membership, tasks: 
     };
     // Nothing scrapes a simulated cluster.
     if !context.env.is_simulated {
-        watermarks.clone().export_metrics(&context.metrics, tasks);
+        watermarks.clone().export_metrics(&context.metrics, jobs);
     }
-    watermarks.start(tasks);
+    watermarks.start(jobs);
     let webhook = Webhook {
         records: context.store.record.clone(),
         registry: context.registry.clone(),
         clusters: context.clusters.clone(),
-        membership: membership.clone(),
         web: context.web.clone(),
         settings: context.settings.clone(),
         clock: context.env.clock.clone(),
     };
-    webhook.start(tasks);
+    webhook.start(jobs);
 }

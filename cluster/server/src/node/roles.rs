@@ -188,7 +188,7 @@ fn history(
             metrics: context.metrics.clone(),
         },
     );
-    let (recovery, settings) = (recovery(context, membership), context.settings.clone());
+    let (recovery, settings) = (recovery(context), context.settings.clone());
     peer_check::start(recovery, shards.clone(), settings, &tasks);
     let archiver = context.start_archiver(&shards, &tasks);
     let has_frontend = roles.contains(&Role::Frontend);
@@ -206,7 +206,8 @@ fn history(
     });
     clients.history.set_local(service.clone());
     let host_admin = host_admin(context, &shards, membership);
-    let host = ReplicationHost::new(HostDeps {
+    let jobs = context.jobs(membership, Role::History, &tasks);
+    let deps = HostDeps {
         replaced: ReplacedCopies::new(context.store.record.clone()),
         ledger: LedgerStore::new(context.store.record.clone()),
         held: HeldTasks::new(
@@ -230,7 +231,8 @@ fn history(
         tasks,
         address: host_admin.address.clone(),
         host_admin,
-    });
+    };
+    let host = ReplicationHost::new(deps, &jobs);
     clients.replication.set_local(host.clone(), host.clone());
     clients.replication.set_local_sampler(host.clone());
     let executors = cluster_history::executors(ExecutorDeps {
@@ -298,11 +300,10 @@ fn host_admin(context: &NodeContext, shards: &Shards, membership: &Membership) -
     })
 }
 
-fn recovery(context: &NodeContext, membership: &Membership) -> RecoveryDeps {
+fn recovery(context: &NodeContext) -> RecoveryDeps {
     RecoveryDeps {
         guard: context.rollback_guard(),
         remotes: context.remotes(),
-        membership: membership.clone(),
         manager: context.manager.clone(),
         audit: context.audit.clone(),
     }
@@ -328,6 +329,7 @@ fn worker(
     tasks: &Tasks,
 ) {
     let tasks = tasks.child("worker");
+    let jobs = context.jobs(membership, Role::Worker, &tasks);
     let deps = cluster_worker::WorkerDeps {
         registry: context.registry.clone(),
         manager: context.manager.clone(),
@@ -336,10 +338,9 @@ fn worker(
         settings: context.settings.clone(),
         store: context.store.clone(),
         history: clients.history.clone(),
-        membership: membership.clone(),
     };
-    cluster_worker::start(deps, &tasks);
-    Pullers::start(PullerDeps {
+    cluster_worker::start(&deps, &jobs);
+    let deps = PullerDeps {
         unreachable: super::workers::unreachable(
             membership.clone(),
             clients.channels.clone(),
@@ -357,10 +358,10 @@ fn worker(
         settings: context.settings.clone(),
         metrics: context.metrics.clone(),
         tasks: tasks.clone(),
-    });
-    replication::namespaces::start(NamespacePullerDeps {
+    };
+    Pullers::start(deps, &jobs);
+    let deps = NamespacePullerDeps {
         remotes: context.remotes(),
-        membership: membership.clone(),
         manager: context.manager.clone(),
         queues: context.store.queue.clone(),
         audit_copies: cluster_audit::Copies::new(
@@ -368,20 +369,21 @@ fn worker(
             context.settings.clone(),
         ),
         tasks: tasks.clone(),
-    });
-    failover::start_jobs(context, membership, &tasks);
-    replication::recovery::start(recovery(context, membership), &tasks);
-    replication_verify::resync::start(ResyncDeps {
+    };
+    replication::namespaces::start(deps, &jobs);
+    failover::start_jobs(context, membership, &jobs);
+    replication::recovery::start(recovery(context), &jobs);
+    let deps = ResyncDeps {
         store: VerificationStore::new(context.store.queue.clone()),
         remotes: context.remotes().for_bulk(),
-        membership: membership.clone(),
         shards: clients.replication.clone(),
         registry: context.registry.clone(),
         env: context.env.clone(),
         settings: context.settings.clone(),
         metrics: context.metrics.clone(),
         tasks,
-    });
+    };
+    replication_verify::resync::start(deps, &jobs);
     running
         .routes
         .insert(Role::Worker, RoutesBuilder::default());
@@ -476,7 +478,8 @@ fn frontend(
         AuditServiceServer::from_arc(frontend.audit_service()),
         PUBLIC_MESSAGE_BYTES_MAX
     ));
-    replication_peer::releases::start(context.remotes(), tasks);
+    let jobs = context.jobs(membership, Role::Frontend, tasks);
+    replication_peer::releases::start(context.remotes(), &jobs);
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);
     running.routes.insert(Role::Frontend, mount);
 }

@@ -1,5 +1,6 @@
 //! The reconciler over the memory store, with a clock that is moved by hand.
 
+use cluster_membership::Role;
 use cluster_runtime::{clock::ManualClock, task::Tasks};
 use namespaces::rules::Registration;
 use proto_ids::NamespaceName;
@@ -10,12 +11,9 @@ use crate::fixture;
 #[tokio::test]
 async fn only_the_owner_removes_a_deleted_namespace() {
     let (clock, tasks) = (ManualClock::new(1_000_000_000_000), Tasks::new("test"));
-    let (owner, _) = fixture::deps(&clock, &tasks).await;
-    let other = WorkerDeps {
-        membership: fixture::alone_as(Role::History),
-        ..owner.clone()
-    };
-    let (manager, name) = (&owner.manager, NamespaceName::new("orders"));
+    let (deps, _) = fixture::deps(&clock, &tasks).await;
+    let mut job = NamespaceDeletion::new(&deps);
+    let (manager, name) = (&deps.manager, NamespaceName::new("orders"));
     let wanted = Registration {
         name: name.clone(),
         retention: Duration::from_secs(86_400),
@@ -26,8 +24,8 @@ async fn only_the_owner_removes_a_deleted_namespace() {
     manager.delete(&id, Duration::ZERO).await.expect("delete");
     clock.advance(IDLE);
 
-    reconcile(&other).await;
-    assert!(owner.registry.by_id(&id).is_some());
-    reconcile(&owner).await;
-    assert!(owner.registry.by_id(&id).is_none());
+    job.run(&fixture::run_as(Role::History)).await;
+    assert!(deps.registry.by_id(&id).is_some());
+    job.run(&fixture::run_as(Role::Worker)).await;
+    assert!(deps.registry.by_id(&id).is_none());
 }

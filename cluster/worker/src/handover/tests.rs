@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cluster_membership::Role;
 use cluster_runtime::{clock::ManualClock, task::Tasks};
 use namespaces::rules::Registration;
 use proto_ids::NamespaceName;
@@ -14,6 +15,7 @@ async fn a_hold_nobody_finished_ends_at_its_deadline_and_not_before() {
     let clock = ManualClock::new(1_000_000_000_000);
     let tasks = Tasks::new("test");
     let (deps, audit) = fixture::deps(&clock, &tasks).await;
+    let mut job = HandoverExpiry::new(&deps);
     let manager = &deps.manager;
     let name = NamespaceName::new("orders");
     let wanted = Registration {
@@ -35,10 +37,10 @@ async fn a_hold_nobody_finished_ends_at_its_deadline_and_not_before() {
             .is_on()
     };
 
-    reconcile(&deps).await;
+    job.run(&fixture::run_as(Role::Worker)).await;
     assert!(held().await, "the deadline is ahead");
     clock.advance(Duration::from_secs(5));
-    reconcile(&deps).await;
+    job.run(&fixture::run_as(Role::Worker)).await;
     assert!(!held().await, "the deadline has passed");
     let (told, _) = audit.read(0, 9).await.expect("read");
     assert_eq!(told.len(), 2, "{told:?}");

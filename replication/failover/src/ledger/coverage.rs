@@ -5,8 +5,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use cluster_jobs::{Job, Jobs, Next, Run};
 use cluster_rpc::ReplicationClient;
-use cluster_runtime::{SharedClock, TaskKind, Tasks, terminal::shell_option};
+use cluster_runtime::{SharedClock, terminal::shell_option};
 use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_failover::meridian::failover::v1::{
@@ -40,6 +41,30 @@ pub struct CoverageStore {
     closed: Records<LedgerCoverage>,
     pub(crate) watermarks: WatermarkStore,
     clock: SharedClock,
+}
+
+#[derive(Clone)]
+struct CoverageCheck {
+    store: CoverageStore,
+    remotes: Remotes,
+    registry: Registry,
+    shards: ReplicationClient,
+    warnings: watch::Sender<Vec<String>>,
+}
+
+impl Job for CoverageCheck {
+    const NAME: &'static str = "ledger-coverage";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let check = self
+            .store
+            .check_all(&self.remotes, &self.registry, &self.shards);
+        match check.await {
+            Ok(lines) => drop(self.warnings.send_replace(lines)),
+            Err(error) => run.failed(error),
+        }
+        Next::After(CHECK_INTERVAL)
+    }
 }
 
 impl CoverageStore {
@@ -169,34 +194,24 @@ impl CoverageStore {
         }
     }
 
-    /// Checks the open records until `tasks` stops, and publishes a warning for each. Every frontend
+    /// Checks the open records periodically, and publishes a warning for each. Every frontend
     /// runs this, because each step can be repeated.
     pub fn watch(
         self,
         remotes: Remotes,
         registry: Registry,
         shards: ReplicationClient,
-        tasks: &Tasks,
+        jobs: &Jobs,
     ) -> watch::Receiver<Vec<String>> {
         let (sender, warnings) = watch::channel(Vec::new());
-        tasks.spawn_restarting(TaskKind::Background, "ledger-coverage", move || {
-            let (store, remotes, registry, sender) = (
-                self.clone(),
-                remotes.clone(),
-                registry.clone(),
-                sender.clone(),
-            );
-            let shards = shards.clone();
-            async move {
-                loop {
-                    match store.check_all(&remotes, &registry, &shards).await {
-                        Ok(lines) => drop(sender.send_replace(lines)),
-                        Err(error) => tracing::debug!(%error, "cannot check the ledger's coverage"),
-                    }
-                    tokio::time::sleep(CHECK_INTERVAL).await;
-                }
-            }
-        });
+        let job = CoverageCheck {
+            store: self,
+            remotes,
+            registry,
+            shards,
+            warnings: sender,
+        };
+        jobs.spawn(move || job.clone());
         warnings
     }
 

@@ -4,25 +4,42 @@
 //! was forced, and the target already has the watermark. The operation and the ledger's coverage
 //! follow from those, so no crash can lose them. Every frontend runs this; each step can be repeated.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use cluster_runtime::{TaskKind, Tasks};
-use namespaces::Namespace;
+use cluster_jobs::{Job, Jobs, Next, Run};
+use namespaces::{Clusters, Namespace, Registry};
 use proto_failover::meridian::failover::v1::{
     Operation, OperationKind, Outcome, StartOperationRequest,
 };
 use proto_ids::{FailoverVersion, NamespaceId, Timestamp};
 use proto_messages::time;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::store::new_id;
-use crate::{context::FailoverDeps, error::FailoverError, peer, watermark};
+use super::{log::OperationLog, store::new_id};
+use crate::{
+    error::FailoverError,
+    peer,
+    watermark::{self, WatermarkStore},
+};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a coordinator, here or in another cluster, has to deliver its own record.
 const GRACE: Duration = Duration::from_secs(4);
 /// How many of the newest operations are searched.
 const OPERATIONS_MAX: usize = 50;
+
+#[derive(Clone)]
+pub(crate) struct UnrecordedDeps {
+    pub operations: OperationLog,
+    pub watermarks: WatermarkStore,
+    pub registry: Registry,
+    pub clusters: Clusters,
+}
+
+struct UnrecordedFailovers {
+    deps: UnrecordedDeps,
+    known: BTreeMap<(NamespaceId, FailoverVersion), Progress>,
+}
 
 /// The last forced failover of a namespace.
 struct Forced {
@@ -36,19 +53,24 @@ enum Progress {
     Recorded,
 }
 
-pub(crate) fn start(deps: Arc<FailoverDeps>, tasks: &Tasks) {
-    tasks.spawn_restarting(TaskKind::Background, "unrecorded-failovers", move || {
-        run(deps.clone())
+pub(crate) fn start(deps: UnrecordedDeps, jobs: &Jobs) {
+    jobs.spawn(move || UnrecordedFailovers {
+        deps: deps.clone(),
+        known: BTreeMap::new(),
     });
 }
 
-async fn run(deps: Arc<FailoverDeps>) {
-    let mut known = BTreeMap::<(NamespaceId, FailoverVersion), Progress>::new();
-    loop {
-        sleep(INTERVAL).await;
-        let mut before = std::mem::take(&mut known);
-        for namespace in deps.services().registry.all() {
-            let Some(forced) = forced_to_here(&deps, &namespace) else {
+impl Job for UnrecordedFailovers {
+    const NAME: &'static str = "unrecorded-failovers";
+
+    fn first_run(&self) -> Next {
+        Next::After(INTERVAL)
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let mut before = std::mem::take(&mut self.known);
+        for namespace in self.deps.registry.all() {
+            let Some(forced) = forced_to_here(&self.deps, &namespace) else {
                 continue;
             };
             let key = (namespace.id.clone(), forced.version);
@@ -56,25 +78,24 @@ async fn run(deps: Arc<FailoverDeps>) {
                 .remove(&key)
                 .unwrap_or(Progress::SeenAt(Instant::now()));
             if matches!(progress, Progress::SeenAt(at) if GRACE <= at.elapsed()) {
-                match record(&deps, &namespace, &forced).await {
+                match record(&self.deps, &namespace, &forced).await {
                     Ok(()) => progress = Progress::Recorded,
-                    Err(error) => {
-                        tracing::debug!(namespace = %namespace.name, %error, "cannot record a forced failover")
-                    }
+                    Err(error) => run.failed(format!("namespace {}: {error}", namespace.name)),
                 }
             }
-            known.insert(key, progress);
+            self.known.insert(key, progress);
         }
+        Next::After(INTERVAL)
     }
 }
 
-fn forced_to_here(deps: &FailoverDeps, namespace: &Namespace) -> Option<Forced> {
+fn forced_to_here(deps: &UnrecordedDeps, namespace: &Namespace) -> Option<Forced> {
     let (history, version) = (&namespace.failover_history, namespace.rewind_version);
     let index = history
         .iter()
         .position(|(_, reached)| *reached == version)?;
-    let clusters = &deps.cluster().clusters;
-    if namespace.is_deleted() || !deps.is_here(&clusters.cluster_of(version)) {
+    let clusters = &deps.clusters;
+    if namespace.is_deleted() || clusters.cluster_of(version) != clusters.current_name() {
         return None;
     }
     Some(Forced {
@@ -87,18 +108,18 @@ fn forced_to_here(deps: &FailoverDeps, namespace: &Namespace) -> Option<Forced> 
 /// Returns the version that the failover ended. The history omits a namespace's first version, which
 /// is the initial version of one of its other clusters.
 async fn source_version(
-    deps: &FailoverDeps,
+    deps: &UnrecordedDeps,
     namespace: &Namespace,
     forced: &Forced,
 ) -> Result<Option<FailoverVersion>, FailoverError> {
     if forced.previous.is_some() {
         return Ok(forced.previous);
     }
-    let clusters = &deps.cluster().clusters;
+    let clusters = &deps.clusters;
     let others = namespace
         .clusters
         .iter()
-        .filter(|cluster| !deps.is_here(cluster));
+        .filter(|cluster| **cluster != clusters.current_name());
     let others = Vec::from_iter(others.filter_map(|cluster| clusters.get(cluster)));
     for other in &others {
         let version = FailoverVersion::from(other.initial_failover_version);
@@ -114,12 +135,12 @@ async fn source_version(
 }
 
 async fn record(
-    deps: &FailoverDeps,
+    deps: &UnrecordedDeps,
     namespace: &Namespace,
     forced: &Forced,
 ) -> Result<(), FailoverError> {
-    let (log, id) = (&deps.services().operations, namespace.id.as_str());
-    let (here, version) = (deps.cluster().clusters.current_name(), forced.version.get());
+    let (log, id) = (&deps.operations, namespace.id.as_str());
+    let (here, version) = (deps.clusters.current_name(), forced.version.get());
     if log
         .coverage
         .list(id)
@@ -136,7 +157,7 @@ async fn record(
     let Some(ended) = source_version(deps, namespace, forced).await? else {
         return Ok(());
     };
-    let clusters = &deps.cluster().clusters;
+    let clusters = &deps.clusters;
     let source = clusters.get(&clusters.cluster_of(ended));
     // Every failover of an older release looks forced.
     if !source.is_some_and(|source| source.name != here && peer::has_probe(source.release.as_ref()))
@@ -167,12 +188,12 @@ async fn record(
 
 /// The id depends only on the namespace's row, so every frontend stores the same record.
 fn reconstruct(
-    deps: &FailoverDeps,
+    deps: &UnrecordedDeps,
     namespace: &Namespace,
     forced: &Forced,
     ended: FailoverVersion,
 ) -> Operation {
-    let clusters = &deps.cluster().clusters;
+    let clusters = &deps.clusters;
     let here = clusters.current_name().to_string();
     Operation {
         id: new_id(forced.time, forced.version.get().unsigned_abs()),

@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use cluster_membership::{Membership, Role};
+use cluster_jobs::{Election, Job, Jobs, Next, Run};
 use cluster_runtime::{TaskKind, Tasks};
+use namespaces::Clusters;
 use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{Plan, PlanStep};
 use tokio::{
@@ -18,11 +19,14 @@ use crate::{context::FailoverDeps, error::FailoverError};
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Results that arrive within this time share one write of the plan.
 const BATCH_DELAY: Duration = Duration::from_millis(25);
+const RING_KEY: &str = "failover-plans";
 
 #[derive(Clone)]
 struct Coordinator {
+    /// A step moves a namespace as an operator's request does, so it needs the whole service.
     deps: Arc<FailoverDeps>,
-    membership: Membership,
+    clusters: Clusters,
+    election: Election,
     tasks: Tasks,
     /// The plans that this process is running.
     driven: Arc<Mutex<BTreeSet<String>>>,
@@ -31,42 +35,43 @@ struct Coordinator {
 /// The work on a step: its index, and the step before and after.
 type Report = (usize, PlanStep, PlanStep);
 
-/// Runs the job until `tasks` stops.
-pub(crate) fn start(deps: Arc<FailoverDeps>, membership: Membership, tasks: &Tasks) {
+pub(crate) fn start(deps: Arc<FailoverDeps>, clusters: Clusters, jobs: &Jobs) {
     let coordinator = Coordinator {
         deps,
-        membership,
-        tasks: tasks.clone(),
+        clusters,
+        election: jobs.election().clone(),
+        tasks: jobs.tasks().clone(),
         driven: Arc::default(),
     };
-    tasks.spawn_restarting(TaskKind::Background, "failover-plans", move || {
-        coordinator.clone().run()
-    });
+    jobs.spawn(move || coordinator.clone());
 }
 
-impl Coordinator {
-    async fn run(self) {
-        let (plans, clusters) = (&self.deps.plans, &self.deps.cluster().clusters);
-        loop {
-            let _ = timeout(POLL_INTERVAL, plans.activated.notified()).await;
-            if !self.is_owner() || clusters.remotes().is_empty() {
-                continue;
-            }
-            match plans.active().await {
+impl Job for Coordinator {
+    const NAME: &'static str = "failover-plans";
+    const RING_KEY: Option<&'static str> = Some(RING_KEY);
+
+    fn first_run(&self) -> Next {
+        Next::WhenWokenOrAfter(POLL_INTERVAL)
+    }
+
+    async fn run(&mut self, run: &Run) -> Next {
+        if !self.clusters.remotes().is_empty() {
+            match self.deps.plans.active().await {
                 Ok(active) => active
                     .into_iter()
                     .for_each(|(name, activated)| self.spawn(name, activated)),
-                Err(error) => tracing::debug!(%error, "cannot list the active plans"),
+                Err(error) => run.failed(error),
             }
         }
+        Next::WhenWokenOrAfter(POLL_INTERVAL)
     }
 
-    fn is_owner(&self) -> bool {
-        let ring = self.membership.ring(Role::Frontend);
-        ring.owner("failover-plans")
-            .is_some_and(|owner| self.membership.is_me(owner))
+    async fn woken(&mut self) {
+        self.deps.plans.activated.notified().await;
     }
+}
 
+impl Coordinator {
     fn spawn(&self, name: String, activated: i64) {
         if !self.driven.lock().insert(name.clone()) {
             return;
@@ -91,7 +96,7 @@ impl Coordinator {
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let probes = Probes::new(self.tasks.clone());
         let (mut busy, mut reports) = (BTreeSet::new(), Vec::new());
-        while self.is_owner() {
+        while self.election.owns(RING_KEY) {
             match self.save(name, &reports).await {
                 Ok(plan) if schedule::is_idle(&plan) => return true,
                 Ok(plan) => {

@@ -5,8 +5,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use cluster_jobs::{Job, Jobs, Next, Run};
 use cluster_membership::{Membership, Role};
-use cluster_runtime::{SharedClock, TaskKind, Tasks};
+use cluster_runtime::SharedClock;
 use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{PolledTaskQueues, TaskQueueFacts};
 use proto_ids::{NamespaceId, Timestamp, maps::HashMap};
@@ -39,13 +40,18 @@ struct Polls {
     last_seen: Instant,
 }
 
+struct Publisher {
+    queues: PolledQueues,
+    is_first_run: bool,
+}
+
 impl PolledQueues {
     /// Starts publishing this host's list.
     pub fn start(
         store: Arc<dyn RecordStore>,
         membership: Membership,
         clock: SharedClock,
-        tasks: &Tasks,
+        jobs: &Jobs,
     ) -> Self {
         let queues = Self {
             queues: Arc::default(),
@@ -53,9 +59,10 @@ impl PolledQueues {
             membership,
             clock,
         };
-        let publisher = queues.clone();
-        tasks.spawn_restarting(TaskKind::Background, "polled-queues", move || {
-            publisher.clone().publish_forever()
+        let shared = queues.clone();
+        jobs.spawn(move || Publisher {
+            queues: shared.clone(),
+            is_first_run: true,
         });
         queues
     }
@@ -118,24 +125,15 @@ impl PolledQueues {
             .is_some_and(|at| self.now().since(time::from_proto(&at)) < RECORD_AGE_MAX)
     }
 
-    async fn publish_forever(self) {
-        if let Err(error) = self.delete_expired().await {
-            tracing::debug!(%error, "cannot delete the polled task queues of former hosts");
+    async fn publish(&self) -> Result<(), StoreError> {
+        let record = PolledTaskQueues {
+            time: Some(time::to_proto(self.now())),
+            task_queues: self.local(),
+        };
+        if record.task_queues.is_empty() || self.other_frontends().is_empty() {
+            return Ok(());
         }
-        let host = self.membership.me().id.clone();
-        loop {
-            tokio::time::sleep(PUBLISH_INTERVAL).await;
-            let record = PolledTaskQueues {
-                time: Some(time::to_proto(self.now())),
-                task_queues: self.local(),
-            };
-            if !record.task_queues.is_empty()
-                && !self.other_frontends().is_empty()
-                && let Err(error) = self.records.put(&host, &record).await
-            {
-                tracing::debug!(%error, "cannot store the polled task queues");
-            }
-        }
+        self.records.put(&self.membership.me().id, &record).await
     }
 
     async fn delete_expired(&self) -> Result<(), StoreError> {
@@ -149,5 +147,22 @@ impl PolledQueues {
 
     fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.clock.now_nanos())
+    }
+}
+
+impl Job for Publisher {
+    const NAME: &'static str = "polled-queues";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        // A host that has just started has no polls yet, and cleans up after former hosts instead.
+        let result = if std::mem::take(&mut self.is_first_run) {
+            self.queues.delete_expired().await
+        } else {
+            self.queues.publish().await
+        };
+        if let Err(error) = result {
+            run.failed(error);
+        }
+        Next::After(PUBLISH_INTERVAL)
     }
 }

@@ -8,19 +8,35 @@ use std::{
     time::Duration,
 };
 
-use cluster_runtime::{Metrics, TaskKind, Tasks};
+use cluster_jobs::{Job, Jobs, Next, Run};
+use cluster_runtime::{Metrics, SharedClock};
+use namespaces::{Clusters, Registry};
+use prometheus::GaugeVec;
 use proto_failover::meridian::failover::v1::LossWindow;
 use proto_ids::Timestamp;
 use proto_messages::time;
 
-use super::{poller::WatermarkPoller, store};
+use super::{
+    poller::WatermarkPoller,
+    store::{self, WatermarkStore},
+};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const UNKNOWN: f64 = -1.0;
 
+struct WatermarkMetrics {
+    store: WatermarkStore,
+    registry: Registry,
+    clusters: Clusters,
+    clock: SharedClock,
+    gauges: [GaugeVec; 3],
+    /// The namespaces that the gauges have now.
+    exported: BTreeSet<String>,
+}
+
 impl WatermarkPoller {
-    /// Updates the gauges until `tasks` stops.
-    pub fn export_metrics(self, metrics: &Metrics, tasks: &Tasks) {
+    /// Starts the job that updates the gauges.
+    pub fn export_metrics(self, metrics: &Metrics, jobs: &Jobs) {
         let gauges = [
             metrics.float_gauges(
                 "meridian_namespace_loss_window_seconds",
@@ -38,32 +54,49 @@ impl WatermarkPoller {
                 &["namespace"],
             ),
         ];
-        tasks.spawn(TaskKind::Background, "watermark-metrics", async move {
-            let mut exported = BTreeSet::<String>::new();
-            loop {
-                let values = self.read_gauges().await;
-                for (index, gauge) in gauges.iter().enumerate() {
-                    for name in exported.iter().filter(|name| !values.contains_key(*name)) {
-                        // This fails only if the series does not exist.
-                        let _ = gauge.remove_label_values(&[name]);
-                    }
-                    for (name, values) in &values {
-                        gauge.with_label_values(&[name]).set(values[index]);
-                    }
-                }
-                exported = values.into_keys().collect();
-                tokio::time::sleep(INTERVAL).await;
-            }
+        jobs.spawn(move || WatermarkMetrics {
+            store: self.store.clone(),
+            registry: self.registry.clone(),
+            clusters: self.remotes.clusters().clone(),
+            clock: self.clock.clone(),
+            gauges: gauges.clone(),
+            exported: BTreeSet::new(),
         });
     }
+}
 
-    async fn read_gauges(&self) -> BTreeMap<String, [f64; 3]> {
-        let clusters = self.remotes.clusters();
+impl Job for WatermarkMetrics {
+    const NAME: &'static str = "watermark-metrics";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        let values = self.read_gauges(run).await;
+        for (index, gauge) in self.gauges.iter().enumerate() {
+            for name in self
+                .exported
+                .iter()
+                .filter(|name| !values.contains_key(*name))
+            {
+                // This fails only if the series does not exist.
+                let _ = gauge.remove_label_values(&[name]);
+            }
+            for (name, values) in &values {
+                gauge.with_label_values(&[name]).set(values[index]);
+            }
+        }
+        self.exported = values.into_keys().collect();
+        Next::After(INTERVAL)
+    }
+}
+
+impl WatermarkMetrics {
+    async fn read_gauges(&self, run: &Run) -> BTreeMap<String, [f64; 3]> {
+        let clusters = &self.clusters;
         let own = clusters.current_name();
         let mut values = BTreeMap::new();
         for source in clusters.remotes() {
             // A failed read is reported as unknown.
-            let stored = self.store.read(clusters, &source.name).await.ok().flatten();
+            let stored = self.store.read(clusters, &source.name).await;
+            let stored = stored.inspect_err(|error| run.failed(error)).ok().flatten();
             let now = Timestamp::from_nanos(self.clock.now_nanos());
             for namespace in self.registry.all() {
                 if namespace.active_cluster == source.name && namespace.clusters.contains(&own) {

@@ -3,11 +3,13 @@
 //! The ring assigns each remote cluster to one worker host. If two hosts write during a ring
 //! change, either record is true.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_membership::{Membership, Role};
+use cluster_jobs::{Election, Job, Jobs, Next, Run};
+use cluster_membership::Membership;
 use cluster_runtime::{SharedClock, TaskKind, Tasks, task::Task};
 use namespaces::Registry;
+use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::GetWriteProgressRequest;
 use proto_ids::{ClusterName, Timestamp};
 use replication_peer::{
@@ -38,46 +40,41 @@ pub struct WatermarkPoller {
     pub remotes: Remotes,
     /// Shows which clusters are active for a namespace.
     pub registry: Registry,
-    /// Assigns the clusters to worker hosts.
+    /// Lists the history hosts.
     pub membership: Membership,
     /// The wall clock.
     pub clock: SharedClock,
 }
 
+/// Gives each cluster its own task, so that a frozen cluster delays no other.
+struct Supervisor {
+    poller: WatermarkPoller,
+    election: Election,
+    tasks: Tasks,
+    running: BTreeMap<ClusterName, Task<()>>,
+    errors: Arc<Errors>,
+}
+
+/// The clusters whose last poll failed. An entry outlasts its task, until a poll succeeds.
+type Errors = Mutex<BTreeMap<ClusterName, Status>>;
+
 impl WatermarkPoller {
-    /// Runs the job until `tasks` stops.
-    pub fn start(self, tasks: &Tasks) {
-        let group = tasks.clone();
-        tasks.spawn_restarting(TaskKind::Background, "watermarks", move || {
-            self.clone().supervise(group.clone())
+    /// Starts the job.
+    pub fn start(self, jobs: &Jobs) {
+        let election = jobs.election().clone();
+        let tasks = jobs.tasks().clone();
+        jobs.spawn(move || Supervisor {
+            poller: self.clone(),
+            election: election.clone(),
+            tasks: tasks.clone(),
+            running: BTreeMap::new(),
+            errors: Arc::default(),
         });
     }
 
-    /// Gives each cluster its own task, so that a frozen cluster delays no other.
-    async fn supervise(self, tasks: Tasks) {
-        let mut running: BTreeMap<ClusterName, Task<()>> = BTreeMap::new();
-        loop {
-            running.retain(|_, task| !task.is_finished());
-            for remote in self.remotes.clusters().remotes() {
-                if !running.contains_key(&remote.name) && self.must_poll(&remote.name) {
-                    let (poller, source) = (self.clone(), remote.name.clone());
-                    let task = tasks.spawn(TaskKind::Background, "watermark", async move {
-                        if let Err(error) = poller.follow(&source).await {
-                            tracing::debug!(remote_cluster = %source, %error, "cannot update the watermarks");
-                        }
-                    });
-                    running.insert(remote.name.clone(), task);
-                }
-            }
-            sleep(SAMPLE_INTERVAL).await;
-        }
-    }
-
-    fn must_poll(&self, source: &ClusterName) -> bool {
-        let ring = self.membership.ring(Role::Worker);
-        let owner = ring.owner(&format!("watermark/{source}"));
+    fn must_poll(&self, source: &ClusterName, election: &Election) -> bool {
         let known = self.remotes.clusters().get(source);
-        owner.is_some_and(|owner| self.membership.is_me(owner))
+        election.owns(&format!("watermark/{source}"))
             && known.is_some_and(|known| peer::has_service(known.release.as_ref()))
             && self
                 .registry
@@ -86,11 +83,16 @@ impl WatermarkPoller {
                 .any(|n| n.active_cluster == *source)
     }
 
-    async fn follow(&self, source: &ClusterName) -> Result<(), Status> {
+    async fn follow(
+        &self,
+        source: &ClusterName,
+        election: &Election,
+        errors: &Errors,
+    ) -> Result<(), Status> {
         let (records, key) = (&self.store.0, source.as_str());
         let stored = records.get(key).await.map_err(unavailable)?;
         let mut tracker = Tracker::resume(stored.unwrap_or_default());
-        while self.must_poll(source) {
+        while self.must_poll(source, election) {
             let next = sleep(SAMPLE_INTERVAL);
             self.sample(source, &mut tracker).await?;
             if !tracker.is_caught_up() {
@@ -102,6 +104,7 @@ impl WatermarkPoller {
                 .put(key, &tracker.watermarks)
                 .await
                 .map_err(unavailable)?;
+            errors.lock().remove(source);
             next.await;
         }
         Ok(())
@@ -131,5 +134,40 @@ impl WatermarkPoller {
             peer::within(SAMPLE_TIMEOUT, source, client.get_write_progress(request)).await?;
         tracker.observe(progress.into_inner(), &own.cluster_id, now);
         Ok(())
+    }
+}
+
+impl Supervisor {
+    fn spawn(&self, source: ClusterName) -> Task<()> {
+        let poller = self.poller.clone();
+        let election = self.election.clone();
+        let errors = self.errors.clone();
+        self.tasks
+            .spawn(TaskKind::Background, "watermark", async move {
+                if let Err(error) = poller.follow(&source, &election, &errors).await {
+                    errors.lock().insert(source, error);
+                }
+            })
+    }
+}
+
+impl Job for Supervisor {
+    const NAME: &'static str = "watermarks";
+
+    async fn run(&mut self, run: &Run) -> Next {
+        self.running.retain(|_, task| !task.is_finished());
+        for remote in self.poller.remotes.clusters().remotes() {
+            let source = &remote.name;
+            if !self.running.contains_key(source) && self.poller.must_poll(source, &self.election) {
+                self.running
+                    .insert(source.clone(), self.spawn(source.clone()));
+            }
+        }
+        let mut errors = self.errors.lock();
+        errors.retain(|source, _| self.running.contains_key(source));
+        for (source, error) in errors.iter() {
+            run.failed(format!("cluster {source}: {}", error.message()));
+        }
+        Next::After(SAMPLE_INTERVAL)
     }
 }

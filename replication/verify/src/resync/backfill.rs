@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use proto_ids::ClusterName;
 
 use super::{
-    context::{Context, Job},
+    context::{Context, ScopedTask},
     meters::Known,
     state::{ActiveIn, BackfillState, FINDINGS_MAX, NamespaceState, Verifier},
 };
@@ -82,7 +82,7 @@ impl Verifier {
 impl NamespaceState {
     fn collect_backfill(&mut self) {
         let backfill = &mut self.backfill;
-        if !backfill.job.as_ref().is_some_and(Job::is_finished) {
+        if !backfill.job.as_ref().is_some_and(ScopedTask::is_finished) {
             return;
         }
         backfill.job = None;

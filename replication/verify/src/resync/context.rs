@@ -1,6 +1,5 @@
 //! What the verifiers of one host share.
 
-use cluster_membership::Membership;
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::{CancellationToken, Env, Metrics, Settings, TaskKind, Tasks, task::Task};
 use namespaces::{Namespace, Registry};
@@ -19,8 +18,6 @@ const BACKFILLS_MAX: usize = 4;
 pub struct ResyncDeps {
     /// Clients of remote clusters, and the directory.
     pub remotes: Remotes,
-    /// The membership of this cluster.
-    pub membership: Membership,
     /// The shards of this cluster.
     pub shards: ReplicationClient,
     /// The namespaces.
@@ -44,7 +41,7 @@ pub(super) struct Context {
 }
 
 /// A background task that is cancelled when this handle is dropped.
-pub(super) struct Job {
+pub(super) struct ScopedTask {
     cancel: CancellationToken,
     task: Task<()>,
 }
@@ -75,7 +72,11 @@ impl Context {
         )
     }
 
-    pub fn spawn(&self, name: String, work: impl Future<Output = ()> + Send + 'static) -> Job {
+    pub fn spawn(
+        &self,
+        name: String,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> ScopedTask {
         let cancel = CancellationToken::new();
         let token = cancel.clone();
         let task = self
@@ -88,17 +89,17 @@ impl Context {
                     () = work => {}
                 }
             });
-        Job { cancel, task }
+        ScopedTask { cancel, task }
     }
 }
 
-impl Job {
+impl ScopedTask {
     pub fn is_finished(&self) -> bool {
         self.task.is_finished()
     }
 }
 
-impl Drop for Job {
+impl Drop for ScopedTask {
     fn drop(&mut self) {
         self.cancel.cancel();
     }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{
     backoff::Backoff,
-    context::{Context, Job},
+    context::{Context, ScopedTask},
     lag::Lag,
     meters::Known,
     pending::PendingRun,
@@ -94,7 +94,7 @@ pub(super) struct NamespaceState {
 
 #[derive(Default)]
 pub(super) struct BackfillState {
-    pub job: Option<Job>,
+    pub job: Option<ScopedTask>,
     pub progress: Arc<Mutex<Known>>,
     pub next: Backoff,
     /// Whether the verification found more missing runs than it can list.
