@@ -11,6 +11,7 @@ source "$CI_DIR/catalog.sh"
 
 # A waiting stage with unoptimised servers takes most of a core at its peak.
 WAITING_STAGES_MAX=2
+REPEATED_LINES=40
 
 # of_kind PATTERN STAGE...
 of_kind() {
@@ -50,6 +51,18 @@ run_stages() {
   for name in $(of_kind alone "$@"); do bash .ci/job.sh stage "$name"; done
 }
 
+# Repeats the end of each failed job's log, because readers often get only the end of the output.
+repeat_failures() {
+  local job result
+  while IFS=$'\t' read -r job result _; do
+    # A stage whose need failed has no log.
+    if [ "$result" != passed ] && [ -s "$OUT/$job.log" ]; then
+      printf '\n== last lines of %s: %s\n' "$job" "$result"
+      tail -n "$REPEATED_LINES" "$OUT/$job.log"
+    fi
+  done <"$OUT/results"
+}
+
 # Prints the table of results. Fails unless each of these stages has recorded a pass.
 report() {
   local name failed=()
@@ -81,5 +94,6 @@ jobs=$!
 set +m
 trap 'kill -TERM -- "-$jobs" 2>/dev/null; exit 130' HUP INT TERM
 wait "$jobs" || echo "error: the scheduler exited with $?"
+repeat_failures
 report "$@"
 rm -rf "$OUT"

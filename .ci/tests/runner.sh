@@ -83,6 +83,20 @@ add_stage b alone true broken && commit
 check 1 'a b c' '^a .*FAILED \(needs broken' '^c .*passed' '^failed: a b '
 [ "$(<"$home/attempts")" = attempt ]
 
+# The last 40 lines of each failed stage or need come directly before the table.
+echo 'need_noisy() { echo "no compiler"; false; }' >>.ci/needs.sh
+add_stage a alone 'seq 100; exit 3'
+add_stage b alone true noisy && commit
+check 1 'a b always' '^failed: a b '
+diff <(sed -n '/^JOB /q; /^== last lines/,$p' "$home/out") - <<EXPECTED
+== last lines of need-noisy: FAILED (exit code 1)
+no compiler
+
+== last lines of a: FAILED (exit code 3)
+$(seq 61 100)
+
+EXPECTED
+
 # Two waiting stages and a build all run at the same time, each in another network. The stage that
 # runs alone starts after them.
 meet() {
