@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-stage waits 'the same API calls on Temporal Server and Meridian, compared'
-needs debug python temporal-server temporal-cli
+stage busy 'the same API calls on Temporal Server and Meridian, compared'
+needs iproute debug python temporal-server temporal-cli
 
-run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/compat/compat.py; }
+# The servers use fixed ports, so they get a network with only a loopback device.
+run() { MERIDIAN_BIN=$DEBUG_BIN unshare --net bash -c 'ip link set lo up && exec "$@"' bash "$PYTHON" scenarios/compat/compat.py; }

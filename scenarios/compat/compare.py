@@ -43,6 +43,7 @@ def report(theirs: dict, ours: dict, whole: bool = True) -> bool:
     """Prints the differences between two recordings; true if all are intended. `whole` when no case was left out."""
     intended = tomllib.loads(INTENDED.read_text())["difference"]
     seen, unexpected, excused = set(), 0, 0
+    failed = []
     for name in sorted(set(theirs) | set(ours)):
         # A case that stops early has shown nothing, even where it does so on both.
         lines = [f"  stopped on Meridian: {step['stopped']}" for step in ours.get(name, []) if "stopped" in step]
@@ -59,11 +60,14 @@ def report(theirs: dict, ours: dict, whole: bool = True) -> bool:
         if lines:
             print(name, *lines, sep="\n")
             unexpected += len(lines)
+            failed.append(name)
     if whole:
         for number, each in enumerate(intended):
-            if number not in seen and not (each["where"].startswith("^cli") and not ours.get("cli_looks")):
+            if number not in seen and not each.get("intermittent") and not (each["where"].startswith("^cli") and not ours.get("cli_looks")):
                 print(f"intended.toml: no such difference any more: {each['where']}")
     print(f"{len(ours)} cases, {unexpected} differences, {excused} more that are intended")
+    if failed:
+        print("failed:", *failed)
     return unexpected == 0
 
 

@@ -21,6 +21,8 @@ SWITCHES = [
 # Long enough for cases that expect a draining version, and short enough for a case that waits until one is drained.
 SETTINGS = dict.fromkeys(SWITCHES, True) | {
     "matching.wv.VersionDrainageStatusVisibilityGracePeriod": "30s", "matching.wv.VersionDrainageStatusRefreshInterval": "5s"}
+# Long enough to describe an operation while it backs off.
+SETTINGS["component.nexusoperations.retryPolicy.initialInterval"] = "4s"
 
 
 async def record(address: str, only: str) -> dict:
@@ -40,13 +42,17 @@ async def record(address: str, only: str) -> dict:
     client = await servers.with_namespace(address, namespace, ATTRIBUTES)
 
     names = [name for name in steps.CASES if only in name]
-    at_once = asyncio.Semaphore(12)
+    at_once = asyncio.Semaphore(8)
 
     async def play(name: str):
         async with at_once:
             return await steps.run(client, namespace, name)
 
-    return dict(zip(names, await asyncio.gather(*map(play, names))))
+    together = [name for name in names if name not in steps.ALONE]
+    # These wait more than half a minute for a version or a task queue to drain, so they start first.
+    together.sort(key=lambda name: not name.startswith(("release_drains", "release_drops", "reported_drained")))
+    recorded = dict(zip(together, await asyncio.gather(*map(play, together))))
+    return recorded | {name: await play(name) for name in names if name in steps.ALONE}
 
 
 def served(name: str, port: int, only: str) -> Path:

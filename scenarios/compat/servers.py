@@ -92,6 +92,8 @@ def command(server: str, settings: dict, port: int) -> list[str]:
         settings = {"system.forceSearchAttributesCacheRefreshOnRead": True, "frontend.namespaceRPS.visibility": 1000} | settings
         # A deletion waits until this queue has noted that the run's end was told: half a minute by default.
         settings = {"history.transferProcessorUpdateAckInterval": "1s"} | settings
+        # The cases poll deployments more than 50 times a second, and use a Nexus endpoint as soon as it exists.
+        settings = {"frontend.globalNamespaceWorkerDeploymentReadRPS": 1000, "system.forceNexusEndpointRefreshOnRead": True} | settings
         return [temporal_server(), "-port", str(port), *(f"-set={key}={json.dumps(value)}" for key, value in settings.items())]
     file = CACHE / f"settings-{port}.yaml"
     CACHE.mkdir(parents=True, exist_ok=True)

@@ -22,6 +22,7 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 
 CASES = {}
+ALONE = set()
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|\b[0-9a-f]{32}\b")
 TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?( [+-]\d{4} UTC|Z|\+00:00)")
 # What depends on clocks, sizes and software, and says nothing about behaviour.
@@ -44,6 +45,16 @@ MOMENT = re.compile(r'"seconds":\d{9,},"nanos":\d+')
 def case(function):
     """Registers a case under the name of its function, which is also its workflow id and its task queue."""
     CASES[function.__name__] = function
+    return function
+
+
+def alone(function):
+    """Marks a case that runs with no other beside it, because it makes many writes or updates a namespace.
+
+    Temporal Server has one SQLite connection, and loses a task whose start takes more than a second to write.
+    It also rejects an update of a namespace if any other namespace changes at the same time.
+    """
+    ALONE.add(function.__name__)
     return function
 
 
@@ -116,13 +127,26 @@ class Steps:
             if (answer is not None and condition(answer)) or time.monotonic() > end:
                 self.record.append(step)
                 return answer
-            await asyncio.sleep(0.05)
+            await _back_off(end - seconds)
+
+    async def wait_for(self, condition, rpc: str, seconds=30, **request):
+        """Calls until the condition holds of the response, and records nothing. A timeout stops the case."""
+        end = time.monotonic() + seconds
+        while (answer := await self.call(rpc, quiet=True, **request)) is None or not condition(answer):
+            if time.monotonic() > end:
+                raise TimeoutError(f"{rpc} did not return the expected state within {seconds} s")
+            await _back_off(end - seconds)
+        return answer
+
+    async def wait_for_task(self, workflow_id: str | None = None):
+        """Waits until a run has a workflow task. A child gets its first task only after its parent has recorded the start."""
+        await self.wait_for(lambda answer: "pendingWorkflowTask" in answer, "DescribeWorkflowExecution", **self.execution(workflow_id))
 
     async def until_refused(self, rpc: str, seconds=25, **request):
         """Calls until the answer is an error, and records the last call."""
         end = time.monotonic() + seconds
         while await self.call(rpc, quiet=True, **request) is not None and time.monotonic() < end:
-            await asyncio.sleep(0.05)
+            await _back_off(end - seconds)
         await self.call(rpc, **request)
 
     def note(self, what: str, value) -> None:
@@ -276,7 +300,7 @@ async def run(client: Client, namespace: str, name: str) -> list[dict]:
     """Plays a case; what stops it is part of its record."""
     steps = Steps(client, namespace, name)
     try:
-        async with asyncio.timeout(90):
+        async with asyncio.timeout(180):
             await CASES[name](steps)
             await asyncio.gather(*steps.pending)
     except Exception as error:
@@ -286,6 +310,11 @@ async def run(client: Client, namespace: str, name: str) -> list[dict]:
     for task in steps.pending:
         task.cancel()
     return steps.record
+
+
+async def _back_off(began: float) -> None:
+    """Polls less often as a wait gets longer, so that long waits do not load the server."""
+    await asyncio.sleep(min(0.05 + (time.monotonic() - began) / 4, 1))
 
 
 def _snake(name: str) -> str:

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from steps import application_failure, case, command, complete, fields, payload, payloads
+from steps import alone, application_failure, case, command, complete, fields, payload, payloads
 
 
 def schedule(t, name="a", **more) -> dict:
@@ -161,6 +161,7 @@ async def activity_is_operated(t):
 
 
 @case
+@alone
 async def activity_is_paused_by_rules(t):
     def rule(name: str, predicate: str) -> dict:
         return {

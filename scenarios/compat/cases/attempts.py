@@ -3,7 +3,7 @@
 import asyncio
 
 from cases.activities import schedule
-from steps import application_failure, case, command, complete, payloads
+from steps import alone, application_failure, case, command, complete, payloads
 
 BEAT = {"returnNewWorkflowTask": True, "forceCreateNewWorkflowTask": True}
 
@@ -15,7 +15,8 @@ def sticky(t, timeout: str) -> dict:
 
 async def be_seen(t, queue: dict):
     """A sticky queue counts while its worker has polled it lately."""
-    await t.call("PollWorkflowTaskQueue", quiet=True, taskQueue=queue, wait=2.5)
+    # A server rejects a poll that has less than two seconds left.
+    await t.wait_for(lambda answer: True, "PollWorkflowTaskQueue", taskQueue=queue, wait=2.5)
 
 
 async def fail_activity(t, task: dict, failure: dict | None = None, **more):
@@ -128,7 +129,7 @@ async def queries_that_no_worker_can_answer(t):
 async def query_waits_for_the_first_task_and_fails_with_it(t):
     await t.start()
     asked = t.later("QueryWorkflow", **t.execution(), query={"queryType": "q"})
-    await asyncio.sleep(1)  # nothing tells that a query waits
+    await asyncio.sleep(3)  # nothing tells that a query waits
     task = await t.call("PollWorkflowTaskQueue", quiet=True, taskQueue={"name": t.name})
     failed = {"resultType": "QUERY_RESULT_TYPE_FAILED", "errorMessage": "bad", "failure": application_failure("bad")}
     await t.done(task, queryResults=dict.fromkeys(task["queries"], failed))
@@ -136,6 +137,7 @@ async def query_waits_for_the_first_task_and_fails_with_it(t):
 
 
 @case
+@alone
 async def query_task_has_its_history_in_pages(t):
     await t.start()
     answer = {"workflowTask": await t.quietly()}
@@ -187,7 +189,7 @@ async def last_attempt_tells_of_those_before(t):
         await fail_activity(t, await t.activity())
         for _ in range(attempts - 1):
             await t.activity()
-    await t.turn(schedule(t, "endless", scheduleToCloseTimeout="3s", retryPolicy=quickly))
+    await t.turn(schedule(t, "endless", scheduleToCloseTimeout="6s", retryPolicy=quickly))
     for _ in range(2):
         await fail_activity(t, await t.activity())
     await t.turn(schedule(t, "large", retryPolicy={**quickly, "maximumAttempts": 2}))
@@ -266,10 +268,10 @@ async def paused_activity_completes_or_times_out_afterwards(t):
     task = await t.activity()
     await t.call("PauseActivity", **t.execution(), id="a")
     await t.call("RespondActivityTaskCompleted", taskToken=task["taskToken"])
-    await t.turn(schedule(t, "b", scheduleToCloseTimeout="3s", retryPolicy={"initialInterval": "1s"}))
+    await t.turn(schedule(t, "b", scheduleToCloseTimeout="7s", retryPolicy={"initialInterval": "3s"}))
     await fail_activity(t, await t.activity())
     await t.call("PauseActivity", **t.execution(), id="b")
-    await asyncio.sleep(4)  # its deadline passes
+    await asyncio.sleep(8)  # its deadline passes
     await t.describe()
     await t.call("ResetActivity", **t.execution(), id="b")
     await t.turn(complete())

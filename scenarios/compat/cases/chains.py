@@ -1,6 +1,7 @@
 """One workflow id over time: what its starts bring and are told, and runs that follow one another, children among them."""
 
 import asyncio
+import time
 from datetime import datetime
 
 from cases.families import child
@@ -178,6 +179,8 @@ async def timeouts_of_a_run_and_of_its_chain(t):
 
 @case
 async def cron_goes_on_after_a_timeout(t):
+    # The next backoff is a second shorter if the timeout fires in a later second than it was due.
+    await asyncio.sleep(1.01 - time.time() % 1)
     first = await t.start(cronSchedule="@every 4s", workflowRunTimeout="1s")
     await t.closed(run_id=first)
     await t.terminate()

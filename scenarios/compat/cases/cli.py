@@ -9,8 +9,8 @@ import shutil
 
 from temporalio.worker import Worker
 
-from cases.sdk import w
-from steps import case
+from cases.sdk import WORKER_OPTIONS, is_idle, w
+from steps import alone, case
 
 PROGRAM = os.environ.get("TEMPORAL_CLI") or shutil.which("temporal")
 # Lines that tell sizes, or what `intended.toml` has a reason for where it is told as JSON.
@@ -159,14 +159,29 @@ activity fail --activity-id by-hand -w {q}-2 --reason r --detail '"d"'
 async def play(t, commands: str) -> None:
     if PROGRAM is None:
         return
-    async with Worker(t.client, task_queue=t.name, workflows=w.ALL_WORKFLOWS, activities=w.ALL_ACTIVITIES):
+    async with Worker(t.client, task_queue=t.name, workflows=w.ALL_WORKFLOWS, activities=w.ALL_ACTIVITIES, **WORKER_OPTIONS):
         for line in commands.strip().format(q=t.name, n=t.namespace).splitlines():
             await _say(t, line, "text")
             reads = re.match(r"(workflow (describe|show|list|count|result|query|trace|update describe)|task-queue|schedule (desc|list)|operator \w+ \w*(desc|list|sys))", line)
             if reads and "--archived" not in line:
                 await _say(t, line, "json")
-            if re.search("start|create|reset|terminate", line):
-                await asyncio.sleep(1)  # until the worker has seen it
+            if not reads and t.record[-1].get("exit") == 0:
+                await _wait_for_effect(t, line)
+
+
+async def _wait_for_effect(t, line: str) -> None:
+    """Waits until the worker and visibility have caught up with a command that succeeded."""
+    if found := re.match(r"(workflow|activity) (?!delete|pause).*-w (\S+)", line):
+        await t.wait_for(is_idle, "DescribeWorkflowExecution", **t.execution(found[2]))
+    if found := re.match(r"workflow execute .*-w (\S+)", line):
+        query = f"WorkflowId = '{found[1]}' AND CloseTime IS NOT NULL"
+        await t.wait_for(lambda answer: answer.get("count"), "CountWorkflowExecutions", query=query)
+    if found := re.match(r"schedule create -s (\S+)", line):
+        await t.wait_for(lambda answer: answer.get("schedules"), "ListSchedules", query=f"ScheduleId = '{found[1]}'")
+    if found := re.match(r"operator namespace create -n (\S+)", line):
+        await t.wait_for(lambda answer: True, "CountWorkflowExecutions", namespace=found[1])
+    if found := re.match(r"operator search-attribute create -n (\S+) --name (\S+)", line):
+        await t.wait_for(lambda answer: True, "CountWorkflowExecutions", namespace=found[1], query=f"{found[2]} IS NULL")
 
 
 async def _say(t, line: str, output: str) -> None:
@@ -222,6 +237,7 @@ async def cli_schedules(t):
 
 
 @case
+@alone
 async def cli_operating(t):
     await play(t, OPERATING)
 

@@ -4,7 +4,7 @@ import asyncio
 import time
 from datetime import datetime
 
-from steps import Steps, application_failure, case, command, complete
+from steps import Steps, alone, application_failure, case, command, complete
 
 from cases.activities import schedule
 from cases.attempts import be_seen, sticky
@@ -41,6 +41,7 @@ async def queue_sticky_task(t: Steps, timeout: str) -> dict:
 
 
 @case
+@alone
 async def edge_reset_across_103_runs(t: Steps) -> None:
     first = await t.start()
     await respond(t, await t.quietly())
@@ -160,6 +161,7 @@ async def edge_workflow_reset_with_a_sticky_task(t: Steps) -> None:
 
 
 @case
+@alone
 async def dead_tasks_do_not_use_up_a_rate_limit(t: Steps) -> None:
     await t.start()
     await t.turn(*(schedule(t, str(n)) for n in range(40)))

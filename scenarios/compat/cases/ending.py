@@ -115,7 +115,7 @@ async def delete(t):
     run = await t.start()
     about = {"workflowExecution": {"workflowId": t.name, "runId": run}}
     await t.call("DeleteWorkflowExecution", **about)
-    await t.until(lambda answer: False, "DescribeWorkflowExecution", seconds=2, **t.execution(run_id=run))
+    await t.until_refused("DescribeWorkflowExecution", **t.execution(run_id=run))
     await t.history(run_id=run)
     await t.call("DeleteWorkflowExecution", **about)
     for wrong in [{}, {"workflowId": "nobody"}, {"workflowId": t.name, "runId": "x"}]:

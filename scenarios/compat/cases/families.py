@@ -21,6 +21,7 @@ async def child_with_every_option(t):
         userMetadata={"summary": payload("short")}))
     await t.turn()
     await t.describe()
+    await t.wait_for_task(t.name + "-child")
     await t.describe(t.name + "-child")
     await t.turn(complete("result"), queue=t.name + "-child")
     await t.turn(complete())
@@ -32,7 +33,7 @@ async def child_with_every_option(t):
 async def children_that_end_otherwise(t):
     await t.start()
     for name in ["fails", "cancelled", "terminated", "late"]:
-        await t.turn(child(t, name, workflowRunTimeout="1s" if name == "late" else "60s"))
+        await t.turn(child(t, name, workflowRunTimeout="4s" if name == "late" else "60s"))
     await t.has_event("CHILD_WORKFLOW_EXECUTION_TIMED_OUT")
     await t.turn(command("FailWorkflowExecution", failure=application_failure("planned")), queue=t.name + "-fails")
     await t.has_event("CHILD_WORKFLOW_EXECUTION_FAILED")
@@ -62,6 +63,7 @@ async def children_when_the_parent_closes(t):
     policies = {"terminated": "TERMINATE", "left": "ABANDON", "cancelled": "REQUEST_CANCEL", "default": "UNSPECIFIED"}
     for name, policy in policies.items():
         await t.turn(child(t, name, parentClosePolicy="PARENT_CLOSE_POLICY_" + policy))
+        await t.wait_for_task(f"{t.name}-{name}")
     await t.turn(complete())
     await t.closed(t.name + "-terminated")
     await t.closed(t.name + "-default")
@@ -73,8 +75,10 @@ async def children_when_the_parent_closes(t):
 async def child_is_cancelled_by_the_parent(t):
     await t.start()
     await t.turn(child(t))
+    await t.wait_for_task(t.name + "-child")
     await t.turn(command("RequestCancelExternalWorkflowExecution", workflowId=t.name + "-child", childWorkflowOnly=True, reason="why", control="c"))
     await t.has_event("WORKFLOW_EXECUTION_CANCEL_REQUESTED", t.name + "-child")
+    await t.has_event("EXTERNAL_WORKFLOW_EXECUTION_CANCEL_REQUESTED")
     await t.turn(command("CancelWorkflowExecution"), queue=t.name + "-child")
     await t.has_event("CHILD_WORKFLOW_EXECUTION_CANCELED")
     await t.turn(complete())
@@ -109,7 +113,7 @@ async def other_workflows(t):
     await t.turn(command("RequestCancelExternalWorkflowExecution", workflowId="nobody"))
     await t.has_event("REQUEST_CANCEL_EXTERNAL_WORKFLOW_EXECUTION_FAILED")
     await t.turn(command("SignalExternalWorkflowExecution", **{**signal, "execution": {"workflowId": t.name}}))
-    await asyncio.sleep(0.5)
+    await t.wait_for_task()
     await t.signal("end")
     await t.turn(complete())
     await t.closed()

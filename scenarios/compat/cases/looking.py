@@ -1,6 +1,6 @@
 """What is only read: lists and counts, histories in pages, task queues, namespaces, search attributes, the cluster."""
 
-from steps import case, command, complete, fields, payload, payloads
+from steps import alone, case, command, complete, fields, payload, payloads
 
 
 @case
@@ -12,6 +12,7 @@ async def lists_and_counts(t):
     await t.turn(complete(), queue=t.name + "-0")
     await t.turn(command("CancelWorkflowExecution"), queue=t.name + "-1")
     mine = "WorkflowType = 'Listed'"
+    await t.wait_for(lambda answer: int(answer.get("count", 0)) == 3, "CountWorkflowExecutions", query=mine)
     await t.until(lambda answer: int(answer.get("count", 0)) == 2, "CountWorkflowExecutions", query=mine + " AND CloseTime IS NOT NULL")
     for query in [
         "Number >= 1", "Number BETWEEN 0 AND 1", "Word IN ('red', 'blue')", "Word != 'red'", "Word IS NOT NULL", "Number IS NULL",
@@ -81,6 +82,7 @@ async def task_queues(t):
     await t.turn()
     kinds = ["TASK_QUEUE_TYPE_WORKFLOW", "TASK_QUEUE_TYPE_ACTIVITY"]
     queue = {"name": t.name}
+    await t.wait_for(lambda answer: "approximateBacklogCount" not in answer["stats"], "DescribeTaskQueue", taskQueue=queue, reportStats=True)
     await t.call("DescribeTaskQueue", taskQueue=queue)
     await t.call("DescribeTaskQueue", taskQueue=queue, taskQueueType=kinds[0], reportStats=True, reportConfig=True, includeTaskQueueStatus=True)
     await t.call("DescribeTaskQueue", taskQueue=queue, taskQueueType=kinds[1])
@@ -91,6 +93,7 @@ async def task_queues(t):
 
 
 @case
+@alone
 async def namespaces(t):
     name = t.namespace + "-2"
     spaced = f"a b {t.namespace}"
@@ -121,6 +124,7 @@ async def namespaces(t):
 
 
 @case
+@alone
 async def search_attributes(t):
     await t.call("ListSearchAttributes")
     await t.call("GetSearchAttributes")

@@ -5,6 +5,7 @@ from steps import Steps, case, command, payload
 from cases.versioning import (
     Json,
     deploy,
+    name_target,
     set_current,
     task_queue_count,
     turn,
@@ -38,6 +39,7 @@ async def release_drops_a_task_queue_once_it_is_idle(t: Steps) -> None:
     await t.activity(quiet=True, **worker(t, "a"))
     await t.call("SetWorkerDeploymentCurrentVersion", **version(t, "b"))
     await t.until(lambda answer: True, "SetWorkerDeploymentCurrentVersion", seconds=70, **version(t, "b"))
+    name_target(t, "b")
 
 
 @case

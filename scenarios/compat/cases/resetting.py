@@ -50,7 +50,7 @@ async def resets_give_again_what_they_are_asked_to(t):
 
 @case
 async def resets_of_runs_that_have_closed(t):
-    late = await t.start(workflowRunTimeout="3s")
+    late = await t.start(workflowRunTimeout="5s")
     await t.turn()
     await t.closed()
     await t.reset(4)
@@ -108,6 +108,7 @@ async def resets_bring_the_ends_of_children_again(t):
     await t.terminate(t.name + "-terminated")
     await t.turn(child(t, "cut-off", parentClosePolicy="PARENT_CLOSE_POLICY_ABANDON"))
     await t.turn()
+    await t.wait_for_task(t.name + "-cut-off")
     await t.reset(int(task["startedEventId"]) + 1)
     await t.turn()
     await t.turn(complete("later"), queue=t.name + "-runs")
@@ -127,4 +128,5 @@ async def resets_start_children_again(t):
     await t.reset(4)
     await t.turn(child(t))
     await t.turn()
+    await t.wait_for_task(t.name + "-child")
     await t.describe(t.name + "-child")

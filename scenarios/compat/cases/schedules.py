@@ -2,7 +2,7 @@
 
 import asyncio
 
-from steps import application_failure, case, command, complete, fields, payload, payloads
+from steps import alone, application_failure, case, command, complete, fields, payload, payloads
 
 NEVER = {"calendar": [], "interval": [{"interval": "360000s"}]}
 
@@ -45,7 +45,7 @@ async def schedule_from_start_to_end(t):
     await t.call("ListScheduleMatchingTimes", **about, startTime="2020-01-01T00:00:00Z", endTime="2020-01-07T00:00:00Z")
     await t.call("CountSchedules", query="Number = 5")
     await t.call("DeleteSchedule", **about)
-    await t.until(lambda answer: False, "DescribeSchedule", seconds=1, **about)
+    await t.until_refused("DescribeSchedule", **about)
     for rpc in ["DescribeSchedule", "DeleteSchedule", "PatchSchedule", "UpdateSchedule", "ListScheduleMatchingTimes"]:
         more = {"PatchSchedule": {"patch": {"pause": "x"}}, "UpdateSchedule": {"schedule": schedule(t)["schedule"]}}.get(rpc, {})
         if rpc == "ListScheduleMatchingTimes":
@@ -66,6 +66,7 @@ async def scheduled_workflow(t):
 
 
 @case
+@alone
 async def schedule_specs(t):
     for number, spec in enumerate([
         {}, {"calendar": [{"hour": "9-17/2", "dayOfWeek": "Mon,Fri", "comment": "c"}]}, {"cronString": ["@daily", "15 3 1 */2 *  # comment"]},

@@ -27,7 +27,7 @@ async def ended(t, name: str = "") -> None:
 async def standalone_activity_fails_and_completes(t):
     link = {"workflowEvent": {"namespace": "n", "workflowId": "w", "runId": "r", "eventRef": {"eventId": 1, "eventType": 1}}}
     await start(
-        t, heartbeatTimeout="30s", retryPolicy={"initialInterval": "1s"}, priority={"priorityKey": 2}, header={"fields": {"h": payload(1)}},
+        t, heartbeatTimeout="30s", retryPolicy={"initialInterval": "4s"}, priority={"priorityKey": 2}, header={"fields": {"h": payload(1)}},
         userMetadata={"summary": payload("why")}, searchAttributes={"indexedFields": {"Word": payload("soap")}}, links=[link])
     told = await describe(t)
     changed = t.later("DescribeActivityExecution", activityId=t.name, runId=told["runId"], longPollToken=told["longPollToken"])
@@ -67,7 +67,7 @@ async def standalone_activities_are_canceled_and_terminated(t):
 
 @case
 async def standalone_activities_time_out(t):
-    await start(t, "-unwanted", scheduleToStartTimeout="1s", startDelay="1s")
+    await start(t, "-unwanted", scheduleToStartTimeout="1s", startDelay="4s")
     await describe(t, "-unwanted")
     await start(t, "-slow", startToCloseTimeout="1s", retryPolicy={"maximumAttempts": 1})
     await t.activity(t.name + "-slow")

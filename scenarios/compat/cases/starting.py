@@ -20,7 +20,7 @@ async def start_with_every_option(t):
         memo=fields(note="memo", empty=None), header=fields(trace="id"),
         searchAttributes={"indexedFields": {"Word": payload("blue"), "Number": payload(7), "Tags": payload(["a", "b"])}},
         userMetadata={"summary": payload("short"), "details": payload("long")}, links=[link],
-        priority={"priorityKey": 2, "fairnessKey": "tenant", "fairnessWeight": 1.5}, workflowStartDelay="0.2s", requestId="fixed",
+        priority={"priorityKey": 2, "fairnessKey": "tenant", "fairnessWeight": 1.5}, workflowStartDelay="4s", requestId="fixed",
     )
     await t.describe()
     await t.turn(complete("out"))
@@ -249,8 +249,8 @@ async def workflow_timeouts(t):
     await t.start(workflowExecutionTimeout="4s", retryPolicy={"initialInterval": "10s"})
     await t.turn(command("FailWorkflowExecution", failure=application_failure("once")))
     await t.closed()
-    await t.start(workflowRunTimeout="1s", retryPolicy={"initialInterval": "0.1s", "maximumAttempts": 2})
-    await asyncio.sleep(1.5)
+    first = await t.start(workflowRunTimeout="4s", retryPolicy={"initialInterval": "0.1s", "maximumAttempts": 2})
+    await t.wait_for(lambda answer: answer["workflowExecutionInfo"]["execution"]["runId"] != first, "DescribeWorkflowExecution", **t.execution())
     await t.closed()
 
 

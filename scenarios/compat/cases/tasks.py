@@ -2,7 +2,8 @@
 
 import asyncio
 
-from steps import application_failure, case, command, complete, fields, payload, payloads
+from cases.attempts import be_seen
+from steps import alone, application_failure, case, command, complete, fields, payload, payloads
 
 
 @case
@@ -53,6 +54,7 @@ async def markers_and_properties(t):
 
 
 @case
+@alone
 async def commands_that_are_refused(t):
     activity = {"activityId": "a", "activityType": {"name": "A"}, "taskQueue": {"name": t.name}, "startToCloseTimeout": "5s"}
     child = {"workflowId": t.name + "-c", "workflowType": {"name": "C"}, "taskQueue": {"name": t.name}}
@@ -102,7 +104,10 @@ async def commands_that_are_refused(t):
 
 @case
 async def workflow_tasks_fail_and_time_out(t):
-    await t.start(workflowTaskTimeout="1s")
+    async def timed_out():
+        await t.wait_for(lambda answer: answer["pendingWorkflowTask"]["state"].endswith("SCHEDULED"), "DescribeWorkflowExecution", **t.execution())
+
+    await t.start(workflowTaskTimeout="4s")
     task = await t.task()
     failed = {"cause": "WORKFLOW_TASK_FAILED_CAUSE_WORKFLOW_WORKER_UNHANDLED_FAILURE", "failure": application_failure("broken")}
     await t.call("RespondWorkflowTaskFailed", taskToken=task["taskToken"], **failed)
@@ -112,11 +117,12 @@ async def workflow_tasks_fail_and_time_out(t):
     task = await t.task()
     await t.describe()
     await t.signal("meanwhile")
-    await asyncio.sleep(1.2)
+    await timed_out()
     await t.done(task)
     await t.turn()
     await t.signal("again")
     task = await t.task()
+    await timed_out()
     await t.has_event("WORKFLOW_TASK_TIMED_OUT")
     await t.turn(complete())
     await t.closed()
@@ -140,8 +146,8 @@ async def sticky_queue(t):
     sticky = {"workerTaskQueue": {"name": "sticky", "kind": "TASK_QUEUE_KIND_STICKY", "normalName": t.name}, "scheduleToStartTimeout": "3s"}
     await t.turn(stickyAttributes=sticky)
     # Nothing goes to a sticky queue on which nobody waits.
+    await be_seen(t, sticky["workerTaskQueue"])
     polled = t.later("PollWorkflowTaskQueue", taskQueue=sticky["workerTaskQueue"])
-    await asyncio.sleep(0.3)
     await t.signal("one")
     await t.done(await polled, stickyAttributes=sticky)
     await t.describe()

@@ -86,7 +86,7 @@ async def update_meets_tasks_that_fail(t):
 @case
 async def updates_end_with_their_run_in_every_way(t):
     for end in [complete(), FAIL, command("ContinueAsNewWorkflowExecution"), "terminated", "timed out"]:
-        limit = {"workflowRunTimeout": "4s"} if end == "timed out" else {}
+        limit = {"workflowRunTimeout": "8s"} if end == "timed out" else {}
         run = await t.start(workflowIdConflictPolicy=CONFLICT + "TERMINATE_EXISTING", **limit)
         of_run = {"workflowExecution": {"workflowId": t.name, "runId": run}}
         done = await admitted(t, "done", **of_run)

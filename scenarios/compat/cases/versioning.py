@@ -9,7 +9,7 @@ from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
 from temporalio.worker import Worker, WorkerDeploymentConfig
 
 from cases.cli import PROGRAM, _say
-from cases.sdk import w
+from cases.sdk import WORKER_OPTIONS, w
 
 Json = dict[str, Any]
 
@@ -66,13 +66,20 @@ async def propagated(t: Steps) -> None:
     t.record.pop()
 
 
+def name_target(t: Steps, build: str) -> None:
+    """Adds the requested build to the last recorded call, for `intended.toml`. Only for calls that change the routing."""
+    t.record[-1]["call"] += f" to {build or 'unversioned'}"
+
+
 async def set_current(t: Steps, build: str, **more: Any) -> None:
     await t.call("SetWorkerDeploymentCurrentVersion", deploymentName=t.name, buildId=build, **more)
+    name_target(t, build)
     await propagated(t)
 
 
 async def set_ramp(t: Steps, build: str, percentage: float, **more: Any) -> None:
     await t.call("SetWorkerDeploymentRampingVersion", deploymentName=t.name, buildId=build, percentage=percentage, **more)
+    name_target(t, build)
     await propagated(t)
 
 
@@ -92,8 +99,9 @@ async def versioning_rollout(t: Steps) -> None:
     await deploy(t)
     await set_current(t, "unknown")
     await set_current(t, "b", conflictToken="c3RhbGU=")
-    for build, percentage in [("a", 5), ("b", 101), ("", 5), ("b", 10), ("b", 10)]:
+    for build, percentage in [("a", 5), ("b", 101), ("", 5), ("b", 10)]:
         await set_ramp(t, build, percentage)
+    await t.call("SetWorkerDeploymentRampingVersion", **version(t, "b"), percentage=10)
     await t.call("DescribeWorkerDeployment", deploymentName=t.name)
     await t.call("DescribeWorkerDeploymentVersion", deploymentVersion=version(t, "b"))
     t.note("routing", t._equal((await t.call("DescribeTaskQueue", quiet=True, taskQueue={"name": t.name}))["versioningInfo"]))
@@ -231,7 +239,7 @@ async def cli_versioning(t: Steps) -> None:
     async with contextlib.AsyncExitStack() as workers:
         for build in "ab":
             config = WorkerDeploymentConfig(WorkerDeploymentVersion(t.name, build), True, VersioningBehavior.PINNED)
-            await workers.enter_async_context(Worker(t.client, task_queue=t.name, workflows=[w.Basket], deployment_config=config))
+            await workers.enter_async_context(Worker(t.client, task_queue=t.name, workflows=[w.Basket], deployment_config=config, **WORKER_OPTIONS))
             while not await task_queue_count(t, build):
                 await asyncio.sleep(0.2)
         for line in COMMANDS.strip().format(q=t.name).splitlines():
