@@ -100,6 +100,8 @@ def built(folder: Path) -> str:
 
 def run(pages: Pages, only: str) -> int:
     failed = passed = 0
+    # It is about noon in this zone, so the view "Today" keeps its workflows if a run crosses midnight.
+    pages.browser.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": f"Etc/GMT{time.gmtime().tm_hour - 12:+d}"})
     pages.load("/")
     for case in [*views.ALL, *dialogs.ALL, deployments.deployments, views.standby]:
         if not re.search(only, case.__name__):
