@@ -19,6 +19,7 @@ use crate::{
 };
 
 pub mod adopt;
+mod database_id;
 mod format_level;
 pub mod key;
 mod record;
@@ -69,6 +70,9 @@ pub struct ClusterInfo {
     pub format_level: Option<FormatLevel>,
     /// For a remote cluster, the release that it last announced; `None` for a Temporal cluster.
     pub release: Option<Release>,
+    /// For a remote cluster, the id that it last announced in place of the registered one. A rebuild
+    /// or a restore gives a cluster a new id. See [`Self::database_id`].
+    pub announced_id: Option<String>,
     /// For this cluster, the last time that its database went back in time.
     pub rollback: Option<Rollback>,
     /// The stored row's version.
@@ -109,6 +113,7 @@ impl ClusterInfo {
             replication_enabled,
             is_global_namespace_enabled: said.is_global_namespace_enabled,
             tags: said.tags,
+            announced_id: None,
             rollback: None,
             row_version: 0,
         }

@@ -42,6 +42,8 @@ struct Row {
     format_level: u32,
     #[prost(message, optional, tag = "13")]
     release: Option<ReleaseRow>,
+    #[prost(string, optional, tag = "14")]
+    announced_id: Option<String>,
     #[prost(message, optional, tag = "35")]
     rollback: Option<RollbackRow>,
 }
@@ -92,6 +94,7 @@ pub(super) fn encode(info: &ClusterInfo, own_secret: Bytes) -> ClusterRecord {
             commit: release.commit.clone(),
             format_level: release.format_level.get(),
         }),
+        announced_id: info.announced_id.clone(),
         rollback: info.rollback.as_ref().map(|rollback| RollbackRow {
             epoch: rollback.epoch,
             stage: rollback.stage as i32,
@@ -131,6 +134,7 @@ pub(super) fn decode(record: &ClusterRecord) -> Result<(ClusterInfo, Bytes), pro
                 commit: release.commit,
             })
         }),
+        announced_id: row.announced_id,
         rollback: row.rollback.map(|rollback| Rollback {
             epoch: rollback.epoch,
             stage: Stage::from_number(rollback.stage),

@@ -101,6 +101,7 @@ pub fn boot(
         tags: own.tags.clone(),
         format_level: own.format_level,
         release: None,
+        announced_id: None,
         rollback: stored.and_then(|stored| stored.rollback.clone()),
         row_version: 0,
     };
