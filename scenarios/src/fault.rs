@@ -19,6 +19,7 @@ use crate::{
     world::{self, Mode, World, pause},
 };
 
+mod armed;
 mod batch;
 mod buffered;
 mod changes;
@@ -143,9 +144,15 @@ impl Hands<'_> {
             Action::CrashInReplay { cluster, from } => {
                 return self.crash_in_replay(cluster, from).await;
             }
-            Action::ExpectLogged { text } => {
-                let times = self.world.logged(text).len();
-                return Ok(Done::Expected(times > 0, format!("{times} times")));
+            Action::ExpectLogged { text, times } => {
+                let found = self.world.logged(text).len();
+                let holds = times.map_or(0 < found, |times| found == times);
+                return Ok(Done::Expected(holds, format!("{found} times")));
+            }
+            Action::KillIfArmed { within } => {
+                return self
+                    .kill_if_armed(within.map_or(Duration::ZERO, Span::get))
+                    .await;
             }
             Action::Poison { from, to, crowd } => self.poison(from, to, *crowd).await?,
             Action::ExpectSetAside { from, to } => return self.expect_set_aside(from, to).await,

@@ -89,6 +89,11 @@ class Cluster:
         result = await command(self.binary, *self._arguments(words))
         return json.loads(result.stdout) if result.returncode == 0 else None
 
+    async def is_active(self) -> bool:
+        """Whether the cluster has stored itself as the namespace's active cluster."""
+        described = await self.try_cli(f"namespace describe -n {NAMESPACE}")
+        return described is not None and described["active_cluster"] == self.name
+
     async def read_ledger(self) -> Any:
         """Returns the report, also if the ledger is incomplete, or None if the command fails."""
         result = await command(self.binary, *self._arguments(f"ledger show -n {NAMESPACE}"))
@@ -149,6 +154,11 @@ class Deployment:
     def witness_urls(self) -> tuple[str, str]:
         """Returns etcd's URLs for clients and for peers."""
         return f"https://127.0.0.1:{self.etcd_port}", f"http://127.0.0.1:{self.etcd_port + 1}"
+
+    def etcdctl_tls(self) -> list[str]:
+        """Returns the flags with which etcdctl authenticates as the operator."""
+        files = {"cacert": "ca.pem", "cert": "operator.pem", "key": "operator.key"}
+        return [f"--{flag}={self.folder / 'certs' / name}" for flag, name in files.items()]
 
     async def start_witness(self, name: str = "etcd") -> None:
         """Starts etcd with mutual TLS, on the data directory `name`."""

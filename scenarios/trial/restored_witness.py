@@ -27,8 +27,7 @@ TAKEOVER_SECONDS = 10
 async def restore_behind_the_standby(deployment: Deployment) -> float:
     """Returns for how many seconds the standby was cut off from the witness."""
     folder, (clients, peers) = deployment.folder, deployment.witness_urls()
-    files = {"cacert": "ca.pem", "cert": "operator.pem", "key": "operator.key"}
-    tls = [f"--{flag}={folder / 'certs' / name}" for flag, name in files.items()]
+    tls = deployment.etcdctl_tls()
     client = await deployment.connect(deployment.active.address)
 
     began = time.monotonic()

@@ -21,9 +21,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{Format, GlobalArgs, REFUSED, connect::Server, output};
 
-/// The server tries the witness for at most 6 s.
+/// The server waits for the witness and the standby for at most 8 s.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long `auto disable --until` waits for the witness to be armed under the new policy.
+const REARM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The commands of automatic failover.
 #[derive(Clone, Debug, Subcommand)]
@@ -113,6 +115,9 @@ struct Shown {
     policy: String,
     state: String,
     is_armed: bool,
+    /// Only while it is suspended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    is_armed_afterwards: Option<bool>,
     detail: String,
 }
 
@@ -176,11 +181,13 @@ async fn enable(mut args: EnableArgs) -> anyhow::Result<ExitCode> {
 async fn disable(mut args: DisableArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let (server, name) = (args.global.connect.connect().await?, &args.namespace);
+    let mut was_armed = false;
     let setting = match args.until {
         None if args.override_witness => Setting::Overridden,
         None => Setting::Off,
         Some(from) => {
             let report = read(&server, name).await?;
+            was_armed = report.is_armed() || report.is_armed_afterwards() == Some(true);
             match report.namespaces.first().map(|shown| shown.policy.parse()) {
                 Some(Ok(Setting::On(policy))) => Setting::On(Policy { from, ..policy }),
                 _ => bail!(
@@ -190,8 +197,28 @@ async fn disable(mut args: DisableArgs) -> anyhow::Result<ExitCode> {
         }
     };
     set(&server, name, setting).await?;
-    read(&server, name).await?.print(args.global.output)?;
+    let report = if was_armed {
+        read_when_rearmed(&server, name).await?
+    } else {
+        read(&server, name).await?
+    };
+    report.print(args.global.output)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// A new policy disarms the witness, and only the active cluster can arm it again. Operators suspend
+/// failover in order to stop that cluster, so the command must not return in between.
+async fn read_when_rearmed(server: &Server, namespace: &str) -> anyhow::Result<Report> {
+    let deadline = Instant::now() + REARM_TIMEOUT;
+    let mut report = read(server, namespace).await?;
+    if report.is_armed_afterwards() == Some(false) {
+        tell!("suspended; arming the witness for the time after the suspension");
+    }
+    while report.is_armed_afterwards() == Some(false) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        report = read(server, namespace).await?;
+    }
+    Ok(report)
 }
 
 async fn set(server: &Server, namespace: &str, setting: Setting) -> anyhow::Result<()> {
@@ -248,6 +275,7 @@ impl From<GetAutomaticFailoverResponse> for Report {
                 one.state(),
                 AutomaticState::Armed | AutomaticState::Observing
             ),
+            is_armed_afterwards: one.is_armed_afterwards,
             namespace: one.namespace,
             active: one.active_cluster,
             standby: given(one.standby_cluster),
@@ -266,6 +294,11 @@ impl From<GetAutomaticFailoverResponse> for Report {
 impl Report {
     fn is_armed(&self) -> bool {
         !self.namespaces.is_empty() && self.namespaces.iter().all(|shown| shown.is_armed)
+    }
+
+    /// `None` unless the namespace is suspended, and the server runs 0.6.0 or later.
+    fn is_armed_afterwards(&self) -> Option<bool> {
+        self.namespaces.first()?.is_armed_afterwards
     }
 
     fn has_standby(&self) -> bool {

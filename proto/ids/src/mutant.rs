@@ -108,6 +108,10 @@ mutants! {
     TakeoverOutOfSync = "takeover-out-of-sync",
     /// The active cluster continues alone without changing the register.
     AloneWithoutRegister = "alone-without-register",
+    /// The active cluster stores a new epoch because of a reading from before its last arming ended.
+    ArmedOnStaleReading = "armed-on-stale-reading",
+    /// The active cluster reports "armed" from the register alone, without the standby's verdict.
+    StatusIgnoresStandby = "status-ignores-standby",
     /// A switchover changes the active cluster without waiting for replication to drain.
     DrainSkipped = "drain-skipped",
     /// A ledger is complete as soon as the old active cluster responds.

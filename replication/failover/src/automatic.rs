@@ -1,9 +1,28 @@
 //! Automatic failover: one frontend of each cluster writes the heartbeat, and carries out the steps
-//! that [`replication_witness_rules::decide`] returns.
+//! that [`replication_witness_rules::decide`] returns. The status and its gauge come from the same
+//! function, as the standby evaluates it.
 
-pub(crate) mod controller;
+mod controller;
+pub(crate) mod deps;
 mod detector;
+mod explain;
 mod heartbeat;
 mod member;
+mod metrics;
+mod runner;
+pub(crate) mod standby;
 pub(crate) mod status;
 mod steps;
+
+use std::sync::Arc;
+
+use cluster_jobs::Jobs;
+use cluster_runtime::Metrics;
+use deps::AutomaticDeps;
+
+/// Starts the controller, and the job that exports the status.
+pub(crate) fn start(deps: AutomaticDeps, metrics: &Metrics, jobs: &Jobs) {
+    let deps = Arc::new(deps);
+    controller::start(deps.clone(), metrics, jobs);
+    metrics::start(deps, metrics, jobs);
+}

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tonic::{Extensions, Request, Status, metadata::MetadataMap};
 
 use crate::{
+    automatic::deps::AutomaticDeps,
     error::FailoverError,
     extension::{Extension, ExtensionDeps},
     peer,
@@ -87,6 +88,18 @@ impl FailoverDeps {
 
     pub(crate) fn cluster(&self) -> &Switchovers {
         &self.services().switchovers
+    }
+
+    /// Returns the part that automatic failover needs.
+    pub(crate) fn automatic(&self) -> AutomaticDeps {
+        AutomaticDeps {
+            cluster: self.cluster().clone(),
+            registry: self.services().registry.clone(),
+            probe: self.probe.clone(),
+            witness: self.witness.clone(),
+            records: self.records.clone(),
+            operations: self.services().operations.clone(),
+        }
     }
 
     pub(crate) fn is_here(&self, cluster: &ClusterName) -> bool {

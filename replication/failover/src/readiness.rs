@@ -95,6 +95,7 @@ async fn call(deps: &FailoverDeps, cluster: &ClusterName, namespace_id: &str) ->
         let request = remotes::request(SurveyClusterRequest {
             cluster_name: here.to_string(),
             namespace_id: namespace_id.to_owned(),
+            verdicts_only: false,
         });
         let mut client = peer::client(&deps.cluster().remotes, cluster)?;
         let response = peer::within(CALL_TIMEOUT, cluster, client.survey_cluster(request)).await?;

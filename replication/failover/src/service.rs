@@ -69,10 +69,8 @@ impl Failovers {
             clock: cluster.env.clock.clone(),
         };
         retention::start(retention, jobs);
-        let membership = &deps.membership;
-        let tasks = jobs.tasks();
-        crate::durability::start(deps.clone(), membership.clone(), tasks);
-        automatic::controller::start(deps.clone(), membership.clone(), metrics, tasks);
+        crate::durability::start(cluster.clone(), services.registry.clone(), jobs);
+        automatic::start(deps.automatic(), &metrics, jobs);
         plan::coordinator::start(deps.clone(), cluster.clusters.clone(), jobs);
         Arc::new(Self(deps))
     }
@@ -216,7 +214,7 @@ impl FailoverService for Failovers {
             name => Some(self.namespace(&request, name).await?),
         };
         Ok(Response::new(
-            automatic::status::report(&self.0, only).await,
+            automatic::status::report(&self.0.automatic(), only).await,
         ))
     }
 
@@ -227,6 +225,11 @@ impl FailoverService for Failovers {
         let message = request.get_ref();
         check_speaks_for(request.extensions(), &message.cluster_name)?;
         let caller = ClusterName::new(&message.cluster_name);
+        if message.verdicts_only {
+            let deps = self.0.automatic();
+            let survey = automatic::standby::survey(&deps, &caller, &message.namespace_id);
+            return Ok(Response::new(survey.await));
+        }
         let survey = readiness::survey::take(&self.0, &caller, &message.namespace_id);
         Ok(Response::new(survey.await))
     }

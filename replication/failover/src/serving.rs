@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_probe::Probe;
 use futures::future::select_all;
 use proto_failover::meridian::failover::v1::ServingReport;
 use proto_ids::ClusterName;
@@ -17,6 +18,11 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a new active cluster has to do work.
 const WORK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A cluster has not shown that it can run workflows.
+pub(crate) struct NoWork {
+    pub cause: String,
+}
 
 async fn of(
     context: &MoveContext,
@@ -34,10 +40,22 @@ async fn of(
 
 /// Waits until every history host of the target has committed, and every matching host has
 /// dispatched a task. An older release cannot show that, and is trusted.
-pub(crate) async fn wait_for_work(context: &MoveContext) -> Result<(), String> {
+pub(crate) async fn wait_for_work(context: &MoveContext) -> Result<(), NoWork> {
+    poll_for_work(|| of(context, &context.target, Work::FromNowOn)).await
+}
+
+/// Like [`wait_for_work`], for this cluster.
+pub(crate) async fn wait_for_own_work(probe: &Probe) -> Result<(), NoWork> {
+    poll_for_work(|| async { Ok(Some(probe.fresh_report().await)) }).await
+}
+
+async fn poll_for_work<F>(fresh_report: impl Fn() -> F) -> Result<(), NoWork>
+where
+    F: Future<Output = Result<Option<ServingReport>, Status>>,
+{
     let deadline = Instant::now() + WORK_TIMEOUT;
     loop {
-        let cause = match of(context, &context.target, Work::FromNowOn).await {
+        let cause = match fresh_report().await {
             Ok(None) => return Ok(()),
             Ok(Some(report)) => match cluster_probe::failure(&report) {
                 None => return Ok(()),
@@ -46,7 +64,7 @@ pub(crate) async fn wait_for_work(context: &MoveContext) -> Result<(), String> {
             Err(error) => error.message().to_owned(),
         };
         if deadline <= Instant::now() {
-            return Err(cause);
+            return Err(NoWork { cause });
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -25,7 +25,7 @@ struct ReleasePoller {
 }
 
 /// Starts the job that polls the remote clusters. Each response also records the time of
-/// last contact.
+/// last contact, and the id of the cluster's database.
 ///
 /// Every frontend polls for itself, starting immediately, because it must know of a level 1 peer
 /// before it hands out task tokens.
@@ -99,8 +99,16 @@ async fn update(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> 
         contacts.record(cluster).await;
     }
     let announced = release::announced(&response);
-    let recorded = remotes.clusters().record_release(cluster, announced).await;
-    recorded.map_err(|refusal| Status::unavailable(refusal.to_string()))
+    let clusters = remotes.clusters();
+    let recorded = async {
+        clusters.record_release(cluster, announced).await?;
+        clusters
+            .record_database_id(cluster, &response.cluster_id)
+            .await
+    };
+    recorded
+        .await
+        .map_err(|refusal| Status::unavailable(refusal.to_string()))
 }
 
 /// Returns the release of this cluster, followed by those of the connected clusters.

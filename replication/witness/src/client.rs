@@ -30,7 +30,7 @@ static ADDRESS: Key<String> = Key::new(
 pub(crate) static KEY_PREFIX: Key<String> = Key::new(
     "system.witnessKeyPrefix",
     String::new(),
-    "Prefix of Meridian's keys in the witness. Empty means meridian. Deployments that share a witness and have the same cluster names need different prefixes.",
+    "Prefix of Meridian's keys in the witness. Empty means meridian. Deployments that share a witness need different prefixes if one has a copy of the other's database, or if they have the same cluster names and one is below format level 6.",
 );
 
 static USER: Key<String> = Key::new(
@@ -180,6 +180,10 @@ fn explain(error: &Status) -> String {
         (
             "user name is empty",
             "set system.witnessUser, or use a client certificate",
+        ),
+        (
+            "database space exceeded",
+            "compact and defragment etcd, and then run `etcdctl alarm disarm`",
         ),
         (
             "InvalidContentType",

@@ -18,6 +18,9 @@ pub(crate) struct RangeRequest {
     /// Exclusive. Empty selects only `key`.
     #[prost(bytes = "vec", tag = "2")]
     pub range_end: Vec<u8>,
+    /// The member responds from its own copy, without a quorum.
+    #[prost(bool, tag = "7")]
+    pub serializable: bool,
 }
 
 #[derive(Clone, Message)]
@@ -123,7 +126,11 @@ impl RangeRequest {
             *last = last.saturating_add(1);
         }
         let key = prefix.to_vec();
-        Self { key, range_end }
+        Self {
+            key,
+            range_end,
+            serializable: false,
+        }
     }
 }
 

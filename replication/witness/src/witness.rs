@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster_rpc::Channels;
 use cluster_runtime::{Settings, terminal::shell_option};
 use namespaces::{Namespace, Refusal, Revoker};
-use replication_witness_rules::{Heartbeat, Lineage, Register};
+use replication_witness_rules::{Heartbeat, Lineage, Register, database_of};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -58,8 +58,22 @@ impl Snapshot {
         self.read(register_key(&self.prefix, namespace_id))
     }
 
-    /// Returns the heartbeat of a cluster.
-    pub fn heartbeat(&self, cluster: &str) -> Read<Heartbeat> {
+    /// Returns the heartbeat of the cluster with this name and database.
+    ///
+    /// Deployments that share a witness can have the same cluster names. The first database keeps the
+    /// key of the name, and every other has a key of its own, so that none overwrites another.
+    pub fn heartbeat(&self, cluster: &str, database: &str) -> Read<Heartbeat> {
+        let named = self.heartbeat_by_name(cluster);
+        match &named.value {
+            Some(found) if database_of(&found.session) != database => {
+                self.read(format!("{}/{database}", named.key))
+            }
+            _ => named,
+        }
+    }
+
+    /// Returns the heartbeat under a cluster's name, which is the only key that release 0.5.0 uses.
+    pub fn heartbeat_by_name(&self, cluster: &str) -> Read<Heartbeat> {
         self.read(format!("{}clusters/{cluster}", self.prefix))
     }
 
@@ -93,19 +107,34 @@ impl Witness {
         Ok(snapshot)
     }
 
-    /// Writes `value` if the key is still as it was read, and returns whether it was.
+    /// Calls one member, which needs no quorum to respond, and returns the witness that it belongs to.
+    pub async fn ping(&self) -> Result<Lineage, WitnessError> {
+        let range = self.range(|prefix| RangeRequest {
+            key: prefix.into(),
+            range_end: Vec::new(),
+            serializable: true,
+        });
+        Ok(range.await?.lineage)
+    }
+
+    /// Writes `value` and returns the key as it then is, or `None` if it has changed since `read`.
     pub async fn replace<T: Serialize>(
         &self,
         read: &Read<T>,
-        value: &T,
-    ) -> Result<bool, WitnessError> {
+        value: T,
+    ) -> Result<Option<Read<T>>, WitnessError> {
+        let bytes = Bytes::from(serde_json::to_vec(&value)?);
         let put = Put {
             key: read.key.clone(),
-            value: serde_json::to_vec(value)?.into(),
+            value: bytes.clone(),
         };
         let request = TxnRequest::compare_and_set(read.bytes.clone(), put);
         let response: TxnResponse = self.0.call(wire::TXN, request).await?;
-        Ok(response.succeeded)
+        Ok(response.succeeded.then(|| Read {
+            value: Some(value),
+            key: read.key.clone(),
+            bytes: Some(bytes),
+        }))
     }
 
     async fn range(
@@ -134,13 +163,13 @@ impl Witness {
         let id = before.id.as_str();
         let snapshot = self.range(|prefix| RangeRequest {
             key: register_key(prefix, id).into(),
-            range_end: Vec::new(),
+            ..Default::default()
         });
         let read = snapshot.await?.register(id);
         let wanted = (after.failover_version.get(), after.active_cluster.as_str());
         let revoked = Register::revoked(read.value.as_ref(), before.failover_version.get(), wanted);
         let revoked = revoked.ok_or(RevokeError::TakenOver)?;
-        if self.replace(&read, &revoked).await? {
+        if self.replace(&read, revoked).await?.is_some() {
             Ok(())
         } else {
             Err(RevokeError::Conflict)

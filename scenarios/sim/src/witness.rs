@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use bytes::Bytes;
 use cluster_rpc::serve::{Listener, ServeOptions};
 use cluster_runtime::Tasks;
 use schema_store::memory::MemoryStore;
@@ -34,6 +35,16 @@ impl Simulation {
 }
 
 impl Witness {
+    /// Returns the keys and values in its store.
+    pub async fn records(&self) -> anyhow::Result<Vec<(String, Bytes)>> {
+        const KEYS_MAX: usize = 1_000;
+        let store = self.store.store().record;
+        let records = store.record_list("witness", "", None, KEYS_MAX).await?;
+        Ok(Vec::from_iter(
+            records.into_iter().map(|r| (r.key, r.value)),
+        ))
+    }
+
     /// Copies its state for [`Self::restore`].
     pub fn back_up(&mut self) {
         self.backup = self.store.copy();

@@ -77,6 +77,7 @@ fn keeps_stored_data(action: &Action) -> bool {
                 | Action::PauseReplication { .. }
                 | Action::ResumeReplication {}
                 | Action::Kill { .. }
+                | Action::KillIfArmed { .. }
                 | Action::Start { .. }
                 | Action::Restart { .. }
                 | Action::Freeze { .. }

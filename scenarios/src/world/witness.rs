@@ -62,6 +62,17 @@ impl Witness {
         link.map(|link| link.address)
     }
 
+    /// Returns every key with its value, without a call.
+    pub(crate) async fn contents(&self) -> anyhow::Result<Vec<(String, serde_json::Value)>> {
+        let Server::Simulated(server) = &self.server else {
+            return Err(only_simulated("reading the witness's store"));
+        };
+        let records = server.records().await?.into_iter();
+        records
+            .map(|(key, value)| Ok((key, serde_json::from_slice(&value)?)))
+            .collect()
+    }
+
     pub(crate) async fn hurt(
         &mut self,
         fault: WitnessFault,

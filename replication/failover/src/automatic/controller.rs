@@ -1,5 +1,5 @@
-//! The loop of automatic failover. The hash ring selects one frontend. Two that overlap do no harm,
-//! because every write is a compare-and-set.
+//! The job that gathers evidence, and carries out the steps that the rules return. It decides nothing
+//! itself. Two controllers that overlap do no harm, because every write is a compare-and-set.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,31 +7,31 @@ use std::{
     time::Duration,
 };
 
-use cluster_membership::{Membership, Role};
-use cluster_runtime::{Metrics, TaskKind, Tasks};
-use futures::{
-    StreamExt,
-    future::{BoxFuture, join_all},
-    stream,
-};
-use parking_lot::Mutex;
+use cluster_jobs::{Job, Jobs, Next, Run, changed};
+use cluster_runtime::Metrics;
+use futures::{StreamExt, future::join_all, stream};
+use prometheus::IntGauge;
 use proto_failover::meridian::failover::v1::ServingReport;
-use proto_ids::{ClusterName, NamespaceId};
+use proto_ids::{
+    ClusterName, NamespaceId,
+    mutant::{self, Mutant},
+};
 use replication_witness::Read;
-use replication_witness_rules::{Evidence, Health, Register, State, Step, decide, is_armed};
+use replication_witness_rules::{Contact, Health, PeerCondition, Register, Step, decide};
 use tokio::{
-    sync::Semaphore,
-    time::{Instant, sleep, sleep_until, timeout},
+    sync::watch,
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
-    detector::Detector,
-    heartbeat::{Reading, ReadingError},
+    deps::{AutomaticDeps, RING_KEY},
+    detector::{Detector, Liveness},
+    heartbeat::{self, Reading, ReadingError},
     member::Member,
+    runner::Runner,
     steps,
 };
 use crate::{
-    context::FailoverDeps,
     peer_serving::{self, Work},
     settings::FAILURE_TIMEOUT,
 };
@@ -45,242 +45,277 @@ const CONCURRENT_WRITES: usize = 32;
 const CONCURRENT_STORES: usize = 16;
 const CONCURRENT_ARMS: usize = 16;
 
-/// Runs at most one step for each namespace, and a limited number at a time.
-struct Runner {
-    tasks: Tasks,
-    namespaces: Arc<Mutex<BTreeSet<NamespaceId>>>,
-    turns: Arc<Semaphore>,
-}
-
-/// Frees a namespace of a [`Runner`] when it is dropped.
-struct Place(Arc<Mutex<BTreeSet<NamespaceId>>>, NamespaceId);
-
 struct Controller {
-    deps: Arc<FailoverDeps>,
-    metrics: Metrics,
+    deps: Arc<AutomaticDeps>,
+    namespace_changes: watch::Receiver<u64>,
+    witness_unavailable: IntGauge,
     detectors: BTreeMap<ClusterName, Detector>,
     /// Separate, so that a comparison that hangs does not delay a decision.
     arming: Runner,
     storing: Runner,
     /// The namespaces whose current failure has been recorded in observe mode.
     observed: BTreeSet<NamespaceId>,
-    has_failed: bool,
+    last_round: Round,
+    /// The witness's responses during its latest failure.
+    contact: Option<Contact>,
 }
 
-/// Runs the loop until `tasks` stops.
-pub(crate) fn start(deps: Arc<FailoverDeps>, ring: Membership, metrics: Metrics, tasks: &Tasks) {
-    let group = tasks.clone();
-    tasks.spawn_restarting(TaskKind::Background, "automatic-failover", move || {
-        let controller = Controller {
-            deps: deps.clone(),
-            metrics: metrics.clone(),
-            detectors: BTreeMap::new(),
-            arming: Runner::new(&group, CONCURRENT_ARMS),
-            storing: Runner::new(&group, CONCURRENT_STORES),
-            observed: BTreeSet::new(),
-            has_failed: false,
-        };
-        controller.run(ring.clone())
+/// How a round ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    Completed,
+    /// The next round follows immediately, and does not wait for a peer that is down.
+    WroteRegister,
+    WitnessFailed,
+    DatabaseFailed,
+}
+
+pub(super) fn start(deps: Arc<AutomaticDeps>, metrics: &Metrics, jobs: &Jobs) {
+    let witness_unavailable = metrics.gauge(
+        "meridian_witness_unavailable",
+        "1 while this frontend runs automatic failover and cannot use the witness.",
+    );
+    let tasks = jobs.tasks().clone();
+    jobs.spawn(move || Controller {
+        deps: deps.clone(),
+        namespace_changes: deps.registry.watch(),
+        witness_unavailable: witness_unavailable.clone(),
+        detectors: BTreeMap::new(),
+        arming: Runner::new(&tasks, CONCURRENT_ARMS),
+        storing: Runner::new(&tasks, CONCURRENT_STORES),
+        observed: BTreeSet::new(),
+        last_round: Round::Completed,
+        contact: None,
     });
 }
 
-impl Runner {
-    fn new(tasks: &Tasks, limit: usize) -> Self {
-        Self {
-            tasks: tasks.clone(),
-            namespaces: Arc::default(),
-            turns: Arc::new(Semaphore::new(limit)),
+impl Job for Controller {
+    const NAME: &'static str = "automatic-failover";
+    const RING_KEY: Option<&'static str> = Some(RING_KEY);
+
+    async fn run(&mut self, run: &Run) -> Next {
+        // Before anything is read. A step that ends during this round keeps its namespace busy, so
+        // no step is repeated because of a row or a register that is older than its result.
+        self.release_finished_steps(run);
+        let members = self.deps.members();
+        if members.is_empty() {
+            self.reset();
+            return Next::WhenWoken;
+        }
+        let result = Box::pin(self.round(&members, run)).await;
+        self.record(result, run).await;
+        if self.last_round == Round::WroteRegister {
+            Next::Now
+        } else {
+            Next::Period(ROUND_INTERVAL)
         }
     }
 
-    fn start(&self, id: &NamespaceId, step: BoxFuture<'static, ()>) {
-        if !self.namespaces.lock().insert(id.clone()) {
-            return;
-        }
-        let (place, turns) = (
-            Place(self.namespaces.clone(), id.clone()),
-            self.turns.clone(),
-        );
-        (self.tasks).spawn(TaskKind::Background, "automatic-step", async move {
-            let _held = (place, turns.acquire().await);
-            step.await;
-        });
+    async fn woken(&mut self) {
+        changed(&mut self.namespace_changes).await;
     }
-}
 
-impl Drop for Place {
-    fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
+    fn not_elected(&mut self) {
+        self.reset();
     }
 }
 
 impl Controller {
-    async fn run(mut self, membership: Membership) {
-        let (registry, clusters) = (
-            self.deps.services().registry.clone(),
-            self.deps.cluster().clusters.clone(),
-        );
-        let (mut changes, mut has_written) = (registry.watch(), false);
-        loop {
-            let due = Instant::now() + ROUND_INTERVAL;
-            let synchronous = registry.synchronous();
-            let members = synchronous
-                .values()
-                .filter_map(|n| Member::of(&clusters, n));
-            let members = Vec::from_iter(members);
-            let ring = membership.ring(Role::Frontend);
-            let owner = ring.owner("automatic-failover");
-            if members.is_empty() || !owner.is_some_and(|owner| membership.is_me(owner)) {
-                self.detectors.clear();
-                self.export(false, 0);
-                if members.is_empty() && changes.changed().await.is_err() {
-                    return;
-                }
-            } else {
-                has_written = Box::pin(self.round(members, has_written)).await;
-                if has_written {
-                    continue;
-                }
+    /// Drops the observations, which are valid only while the rounds continue.
+    fn reset(&mut self) {
+        self.detectors.clear();
+        self.contact = None;
+        self.last_round = Round::Completed;
+        self.witness_unavailable.set(0);
+    }
+
+    fn release_finished_steps(&mut self, run: &Run) {
+        for runner in [&mut self.arming, &mut self.storing] {
+            for (id, error) in runner.release_finished() {
+                run.failed(format!("namespace {id}: {error}"));
             }
-            sleep_until(due).await;
+            if !runner.is_idle() {
+                run.skipped();
+            }
         }
     }
 
-    /// Returns whether it has written a register. The next round then follows immediately, and does
-    /// not wait for a peer that is down.
-    async fn round(&mut self, members: Vec<Member>, follows_write: bool) -> bool {
-        let deps = self.deps.clone();
+    async fn round(&mut self, members: &[Member], run: &Run) -> Result<Round, ReadingError> {
+        let reading = self.observe(members).await?;
+        if mutant::is(Mutant::ArmedOnStaleReading) {
+            self.release_finished_steps(run);
+        }
+        let witness = self.deps.witness.clone();
+        let writes = stream::iter(self.take_steps(members, &reading))
+            .map(|(read, register)| {
+                let witness = witness.clone();
+                async move { witness.replace(&read, register).await }
+            })
+            .buffer_unordered(CONCURRENT_WRITES)
+            .take_until(sleep(PART_TIMEOUT));
+        let mut round = Round::Completed;
+        for written in writes.collect::<Vec<_>>().await {
+            match written {
+                Ok(Some(_)) => round = Round::WroteRegister,
+                Ok(None) => {}
+                Err(error) => run.failed(error),
+            }
+        }
+        Ok(round)
+    }
+
+    /// Calls the peers and the witness concurrently, and updates the detectors.
+    async fn observe(&mut self, members: &[Member]) -> Result<Reading, ReadingError> {
+        let deps = &*self.deps;
+        let last_round = self.last_round;
         let peers = BTreeMap::from_iter(members.iter().map(|member| (&member.peer, member)));
-        self.detectors.retain(|name, _| peers.contains_key(name));
-        let called = peers.values().filter(|_| !follows_write);
-        let calls = join_all(Vec::from_iter(called.map(|m| call_peer(&deps, m))));
-        let (responses, reading) = tokio::join!(calls, read_and_beat(&deps));
+        let mut calls = Vec::new();
+        if last_round != Round::WroteRegister {
+            calls.extend(peers.values().map(|member| call_peer(deps, member)));
+        }
+        let ping = async {
+            if last_round != Round::WitnessFailed {
+                return None;
+            }
+            Some((deps.witness.ping().await.ok()?, deps.now_seconds()))
+        };
+        let (responses, reading, ping) =
+            tokio::join!(join_all(calls), read_and_beat(deps, self.contact), ping);
+
+        if let Some((witness, time)) = ping {
+            self.contact = Some(Contact::extended(self.contact, witness, time));
+        }
         let now = Instant::now();
         let mut responses = responses.into_iter();
-        for peer in peers.into_keys() {
+        self.detectors.retain(|name, _| peers.contains_key(name));
+        for (peer, member) in peers {
             let detector = self.detectors.entry(peer.clone());
             let detector = detector.or_insert_with(|| Detector::new(now));
             if let Some(response) = responses.next() {
                 detector.observe_call(response, now);
             }
             if let Ok(reading) = &reading {
-                detector.observe_heartbeat(reading.snapshot.heartbeat(peer.as_str()).value, now);
+                detector.observe_heartbeat(reading.peer_heartbeat(member), now);
             }
         }
-        match (
-            &reading,
-            std::mem::replace(&mut self.has_failed, reading.is_err()),
-        ) {
-            (Err(cause), false) => tracing::warn!(%cause, "automatic failover is unavailable"),
-            (Ok(_), true) => tracing::info!("automatic failover is available again"),
-            _ => {}
-        }
-        let Ok(reading) = reading else {
-            self.export(true, members.len());
-            return false;
-        };
-        let writes = stream::iter(self.take_steps(members, &reading))
-            .map(|(read, register)| {
-                let witness = deps.witness.clone();
-                async move { matches!(witness.replace(&read, &register).await, Ok(true)) }
-            })
-            .buffer_unordered(CONCURRENT_WRITES)
-            .take_until(sleep(PART_TIMEOUT));
-        writes.collect::<Vec<_>>().await.contains(&true)
+        reading
     }
 
     /// Starts the steps that change a namespace, and returns the writes of registers.
     fn take_steps(
         &mut self,
-        members: Vec<Member>,
+        members: &[Member],
         reading: &Reading,
     ) -> Vec<(Read<Register>, Register)> {
-        let (deps, now) = (self.deps.clone(), self.deps.now());
-        let limit = deps.cluster().settings.get(&FAILURE_TIMEOUT);
-        let is_healthy = cluster_probe::failure(&deps.probe.report()).is_none();
-        let (mut writes, mut unarmed) = (Vec::new(), 0);
+        let serving = self.deps.probe.report();
         let was_observed = std::mem::take(&mut self.observed);
-        for member in members.iter().filter(|m| m.suspended_until(now).is_none()) {
-            let (id, peer) = (&member.namespace.id, &member.peer);
-            let down = self.detectors[peer].failure(limit, Instant::now());
-            let mut failure = down.map(|evidence| format!("{peer} is down: {evidence}"));
-            if member.is_active() {
-                let overdue = deps.probe.unconfirmed_for(id.as_str());
-                failure = failure.or(overdue.map(|_| format!("{peer} does not confirm writes")));
-            } else if member.cooldown(now).is_some() {
-                failure = None;
-            }
-            let read = reading.snapshot.register(id.as_str());
-            let theirs = reading.snapshot.heartbeat(peer.as_str()).value;
-            let evidence = Evidence {
-                register: read.value.as_ref(),
-                session: reading.session(),
-                peer_session: theirs.as_ref().map(|heartbeat| heartbeat.session.as_str()),
-                is_healthy: is_healthy && !member.namespace.is_held_since_restore(),
-                has_peer_failed: failure.is_some(),
-            };
-            unarmed += usize::from(failure.is_some() || !is_armed(&member.row(), &evidence));
-            let failure = failure.unwrap_or_else(|| format!("{peer} was down"));
+        let mut writes = Vec::new();
+        for member in members {
+            let id = &member.namespace.id;
+            let (condition, failure) = self.peer_condition(member);
+            // The peer can return between the write of a register and the step that stores it.
+            let reason = || failure.unwrap_or_else(|| format!("{} was down", member.peer));
+            let witnessed = reading.of(member);
+            let evidence = witnessed.evidence(member.fitness(&serving), condition);
             match decide(&member.row(), &evidence) {
                 Step::Rest | Step::Wait(_) => {}
-                Step::Arm(_) if member.namespace.pause.is_on() => {}
-                Step::Arm(register) => self.arm(member, read, register),
-                Step::Write(register) if register.state == State::InSync => {
-                    writes.push((read, register))
-                }
-                _ if member.policy.observes => {
+                Step::Arm { claim, armed } => self.arm(member, witnessed.register, claim, armed),
+                Step::Write(register) => writes.push((witnessed.register, register)),
+                Step::StoreAlone | Step::StoreTakeover => self.store(member, reason()),
+                Step::Observe => {
                     if !was_observed.contains(id) {
-                        steps::observe(&deps, member, &failure);
+                        steps::observe(&self.deps, member, &reason());
                     }
                     self.observed.insert(id.clone());
                 }
-                Step::Write(register) => writes.push((read, register)),
-                Step::StoreAlone | Step::StoreTakeover => self.store(member, failure),
             }
         }
-        self.export(false, unarmed);
         writes
     }
 
-    fn arm(&self, member: &Member, read: Read<Register>, register: Register) {
-        let (deps, id, member) = (self.deps.clone(), &member.namespace.id, member.clone());
+    /// Returns the condition of the namespace's peer, with the evidence if it has failed.
+    fn peer_condition(&self, member: &Member) -> (PeerCondition, Option<String>) {
+        let peer = &member.peer;
+        let limit = self.deps.cluster.settings.get(&FAILURE_TIMEOUT);
+        let overdue = self
+            .deps
+            .probe
+            .unconfirmed_for(member.namespace.id.as_str());
+        match self.detectors[peer].liveness(limit, Instant::now()) {
+            Liveness::Down(evidence) => (
+                PeerCondition::Down,
+                Some(format!("{peer} is down: {evidence}")),
+            ),
+            _ if member.is_active() && overdue.is_some() => (
+                PeerCondition::NotConfirming,
+                Some(format!("{peer} does not confirm writes")),
+            ),
+            Liveness::Up => (PeerCondition::Up, None),
+            Liveness::Unknown => (PeerCondition::Unobserved, None),
+        }
+    }
+
+    fn arm(&mut self, member: &Member, read: Read<Register>, claim: Register, armed: Register) {
+        let id = &member.namespace.id;
+        let deps = self.deps.clone();
+        let member = member.clone();
         let step = async move {
-            if let Err(cause) = steps::arm(&deps, &member, &read, register).await {
-                tracing::debug!(namespace = %member.namespace.name, cause, "cannot arm automatic failover");
+            let result = steps::arm(&deps, &member, read, claim, armed).await;
+            if result.is_err() {
                 sleep(ARM_BACKOFF).await;
             }
+            result
         };
         self.arming.start(id, Box::pin(step));
     }
 
-    fn store(&self, member: &Member, evidence: String) {
-        let (deps, id, member) = (self.deps.clone(), &member.namespace.id, member.clone());
-        let step = async move {
-            if let Err(cause) = steps::store(&deps, &member, evidence).await {
-                tracing::info!(namespace = %member.namespace.name, cause, "cannot store an automatic decision; retrying");
-            }
-        };
+    fn store(&mut self, member: &Member, evidence: String) {
+        let id = &member.namespace.id;
+        let deps = self.deps.clone();
+        let member = member.clone();
+        let step = async move { steps::store(&deps, &member, evidence).await };
         self.storing.start(id, Box::pin(step));
     }
 
-    fn export(&self, is_unavailable: bool, unarmed: usize) {
-        let unavailable = self.metrics.gauge(
-            "meridian_witness_unavailable",
-            "1 while this frontend runs automatic failover and cannot use the witness.",
+    /// Reports the result of a round to the log, the metrics and the status.
+    async fn record(&mut self, result: Result<Round, ReadingError>, run: &Run) {
+        let had_failed = matches!(
+            self.last_round,
+            Round::WitnessFailed | Round::DatabaseFailed
         );
-        unavailable.set(is_unavailable.into());
-        let gauge = self.metrics.gauge(
-            "meridian_automatic_failover_unarmed_namespaces",
-            "Namespaces with automatic failover whose standby could not take over now.",
-        );
-        gauge.set(i64::try_from(unarmed).unwrap_or(i64::MAX));
+        self.witness_unavailable.set(result.is_err().into());
+        let cause = match result {
+            Ok(round) => {
+                if had_failed {
+                    tracing::info!("automatic failover is available again");
+                }
+                self.last_round = round;
+                return;
+            }
+            Err(cause) => cause,
+        };
+        if !had_failed {
+            tracing::warn!(%cause, "automatic failover is unavailable");
+        }
+        run.failed(&cause);
+        self.last_round = match cause {
+            ReadingError::Witness(error) => {
+                // If this fails too, the status still notices that the heartbeat has stopped.
+                let _ = timeout(PART_TIMEOUT, heartbeat::store_error(&self.deps, &error)).await;
+                Round::WitnessFailed
+            }
+            ReadingError::Database(_) | ReadingError::TimedOut => Round::DatabaseFailed,
+        };
     }
 }
 
-/// A reading counts only with its heartbeat, which proves that the database has not changed since.
-async fn read_and_beat(deps: &FailoverDeps) -> Result<Reading, ReadingError> {
+/// A reading is valid only with its heartbeat, which proves that the database has not changed since.
+async fn read_and_beat(
+    deps: &AutomaticDeps,
+    contact: Option<Contact>,
+) -> Result<Reading, ReadingError> {
     let both = timeout(2 * PART_TIMEOUT, async {
-        let reading = Reading::take(deps).await?;
+        let reading = Reading::take(deps, contact).await?;
         reading
             .write_heartbeat(deps, health(&deps.probe.report()))
             .await?;
@@ -290,8 +325,8 @@ async fn read_and_beat(deps: &FailoverDeps) -> Result<Reading, ReadingError> {
 }
 
 /// Returns `None` if the call fails.
-pub(super) async fn call_peer(deps: &FailoverDeps, member: &Member) -> Option<Health> {
-    let remotes = &deps.cluster().remotes;
+async fn call_peer(deps: &AutomaticDeps, member: &Member) -> Option<Health> {
+    let remotes = &deps.cluster.remotes;
     let call = peer_serving::report(remotes, &member.peer, &member.namespace, Work::Recent);
     let report = timeout(PEER_TIMEOUT, call).await.ok()?.ok()?;
     // An older peer has no report, so its response is all the evidence there is.

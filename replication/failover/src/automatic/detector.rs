@@ -15,6 +15,17 @@ pub(super) struct Detector {
     heartbeats: Source,
     calls: Source,
     last: Option<Heartbeat>,
+    /// The first heartbeat that is read can be of any age. Only a change shows that it is current.
+    has_seen_change: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Liveness {
+    /// The heartbeat has neither changed nor timed out since the observation began.
+    Unknown,
+    Up,
+    /// With the evidence.
+    Down(String),
 }
 
 struct Source {
@@ -59,12 +70,15 @@ impl Detector {
             heartbeats: source(),
             calls: source(),
             last: None,
+            has_seen_change: false,
         }
     }
 
     /// Takes the cluster's heartbeat from a successful read of the witness.
     pub fn observe_heartbeat(&mut self, heartbeat: Option<Heartbeat>, now: Instant) {
         let new = heartbeat.as_ref().filter(|_| heartbeat != self.last);
+        let is_first_read = self.last.is_none() && self.heartbeats.misses == 0;
+        self.has_seen_change |= new.is_some() && !is_first_read;
         self.heartbeats.observe(new.map(|h| h.health.clone()), now);
         self.last = heartbeat;
     }
@@ -74,11 +88,15 @@ impl Detector {
         self.calls.observe(health, now);
     }
 
-    /// Returns the evidence that the cluster is down.
-    pub fn failure(&self, limit: Duration, now: Instant) -> Option<String> {
-        let heartbeats = self.heartbeats.failure("heartbeat", limit, now)?;
-        let calls = self.calls.failure("response", limit, now)?;
-        Some(format!("{heartbeats}; {calls}"))
+    /// `limit` is how long a source may be silent.
+    pub fn liveness(&self, limit: Duration, now: Instant) -> Liveness {
+        let heartbeats = self.heartbeats.failure("heartbeat", limit, now);
+        let calls = self.calls.failure("response", limit, now);
+        match (heartbeats, calls) {
+            (Some(heartbeats), Some(calls)) => Liveness::Down(format!("{heartbeats}; {calls}")),
+            (None, _) if !self.has_seen_change => Liveness::Unknown,
+            _ => Liveness::Up,
+        }
     }
 }
 
@@ -86,8 +104,8 @@ impl Detector {
 mod tests {
     use super::*;
 
-    /// Observes one round a second, and returns whether the cluster is then down.
-    fn is_down(rounds: &[u64], beats: bool, response: Option<Health>) -> bool {
+    /// Observes one round at each of these seconds.
+    fn liveness(rounds: &[u64], beats: bool, response: Option<Health>) -> Liveness {
         let start = Instant::now();
         let (mut detector, mut now) = (Detector::new(start), start);
         for &second in rounds {
@@ -100,7 +118,20 @@ mod tests {
             detector.observe_heartbeat(heartbeat, now);
             detector.observe_call(response.clone(), now);
         }
-        detector.failure(Duration::from_secs(4), now).is_some()
+        detector.liveness(Duration::from_secs(4), now)
+    }
+
+    fn is_down(rounds: &[u64], beats: bool, response: Option<Health>) -> bool {
+        matches!(liveness(rounds, beats, response), Liveness::Down(_))
+    }
+
+    #[test]
+    fn a_heartbeat_is_unknown_until_it_changes_or_times_out() {
+        let responds = || Some(Health::Serving);
+        assert_eq!(liveness(&[1], true, responds()), Liveness::Unknown);
+        assert_eq!(liveness(&[1, 2], true, responds()), Liveness::Up);
+        assert_eq!(liveness(&[1, 2, 3], false, responds()), Liveness::Unknown);
+        assert_eq!(liveness(&[1, 2, 3, 4], false, responds()), Liveness::Up);
     }
 
     #[test]

@@ -1,160 +1,201 @@
-//! The state of automatic failover, from a new read of the witness. Any frontend can report it.
+//! The state of automatic failover, from a new read of the witness and the standby's verdict. Any
+//! frontend can report it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use namespaces::{Namespace, Setting, SyncPhase};
 use proto_failover::meridian::failover::v1::{
-    AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse,
+    AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse, ServingReport,
 };
-use proto_ids::ClusterName;
+use proto_ids::{
+    ClusterName, NamespaceId,
+    mutant::{self, Mutant},
+};
 use proto_messages::time;
-use replication_witness_rules::{Evidence, Health, is_armed};
-use tokio::time::timeout;
+use replication_witness_rules::{Obstacle, PeerCondition, armed_register};
 
 use super::{
-    controller::call_peer,
+    deps::AutomaticDeps,
+    explain,
     heartbeat::{Reading, ReadingError},
     member::Member,
+    standby::{self, Protection, Verdicts},
 };
-use crate::context::FailoverDeps;
 
-const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// The next attempt goes to another member of the witness, and follows a concurrent heartbeat.
-const ATTEMPTS: usize = 3;
+/// Long enough to skip two silent members of the witness.
+const READ_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The evidence of a status.
+pub(super) struct Assessment {
+    members: BTreeMap<NamespaceId, Member>,
+    reading: Result<Reading, ReadingError>,
+    serving: ServingReport,
+    verdicts: BTreeMap<ClusterName, Verdicts>,
+}
 
 /// Reports on `only`, or else on every namespace that has automatic failover.
 pub(crate) async fn report(
-    deps: &FailoverDeps,
+    deps: &AutomaticDeps,
     only: Option<Arc<Namespace>>,
 ) -> GetAutomaticFailoverResponse {
+    let id = only.as_ref().map(|namespace| &namespace.id);
+    let assessment = Box::pin(Assessment::take(deps, id)).await;
     let mut namespaces = Vec::from_iter(only);
     if namespaces.is_empty() {
-        namespaces = deps.services().registry.all();
+        namespaces = deps.registry.all();
         namespaces.retain(|n| !n.is_deleted() && n.automatic_setting() != Setting::Off);
         namespaces.sort_by(|a, b| a.name.cmp(&b.name));
     }
-    let clusters = &deps.cluster().clusters;
-    let members = Vec::from_iter(namespaces.iter().filter_map(|n| Member::of(clusters, n)));
-    let standbys = BTreeMap::from_iter(members.iter().map(|member| (member.standby(), member)));
-    let checks = standbys.into_iter().map(|(name, member)| async move {
-        Some((name.clone(), standby_failure(deps, member).await?))
-    });
-    let (reading, failures) = tokio::join!(read(deps), join_all(Vec::from_iter(checks)));
-    let failures = BTreeMap::from_iter(failures.into_iter().flatten());
-    let describe = |namespace: &Arc<Namespace>| {
-        let (state, detail) = state(deps, namespace, reading.as_ref(), &failures);
-        let standby = namespace.synchronous().and_then(|sync| sync.standby);
-        AutomaticFailover {
-            namespace: namespace.name.to_string(),
-            active_cluster: namespace.active_cluster.to_string(),
-            standby_cluster: standby.map(ToString::to_string).unwrap_or_default(),
-            policy: namespace.automatic_setting().to_string(),
-            state: state.into(),
-            detail,
-        }
+    let describe = |namespace: &Arc<Namespace>| match assessment.members.get(&namespace.id) {
+        Some(member) => assessment.describe(member),
+        None => describe_other(namespace),
     };
     GetAutomaticFailoverResponse {
-        cluster: deps.cluster().clusters.current_name().to_string(),
+        cluster: deps.cluster.clusters.current_name().to_string(),
         witness_address: deps.witness.address(),
+        witness_error: assessment.witness_error().unwrap_or_default(),
         namespaces: namespaces.iter().map(describe).collect(),
-        witness_error: reading
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default(),
     }
 }
 
-/// Returns why the standby could not take over now.
-async fn standby_failure(deps: &FailoverDeps, member: &Member) -> Option<String> {
-    let standby = member.standby();
-    let cause = if member.is_active() {
-        match call_peer(deps, member).await {
-            None => return Some(format!("{standby} does not respond")),
-            Some(Health::Serving) => return None,
-            Some(Health::Outage(cause)) => cause,
-        }
-    } else {
-        cluster_probe::failure(&deps.probe.report())?.cause.clone()
-    };
-    Some(format!("in {standby}, {cause}"))
-}
-
-async fn read(deps: &FailoverDeps) -> Result<Reading, ReadingError> {
-    let mut attempts = 0;
-    loop {
-        attempts += 1;
-        let attempt = timeout(READ_TIMEOUT, Reading::take(deps)).await;
-        let reading = attempt.unwrap_or(Err(ReadingError::TimedOut));
-        if attempts == ATTEMPTS || reading.as_ref().is_ok_and(|read| read.session().is_some()) {
-            return reading;
-        }
-    }
-}
-
-fn state(
-    deps: &FailoverDeps,
-    namespace: &Arc<Namespace>,
-    reading: Result<&Reading, &ReadingError>,
-    failures: &BTreeMap<ClusterName, String>,
-) -> (AutomaticState, String) {
-    use AutomaticState::*;
-    let Some(member) = Member::of(&deps.cluster().clusters, namespace) else {
-        let (state, detail) = match (namespace.automatic_setting(), namespace.automatic_policy()) {
-            (Setting::Off, _) if namespace.synchronous().is_none() => {
-                (Off, "the namespace is not synchronous")
-            }
-            (Setting::Off, _) => (Off, "run `meridian auto enable`"),
-            (Setting::Overridden, _) => (Off, "an operator has overridden the witness"),
-            (_, None) => (NotArmed, "the namespace has no synchronous standby"),
-            (_, Some(_)) => (NotArmed, "ask one of the two synchronous clusters"),
+impl Assessment {
+    pub async fn take(deps: &AutomaticDeps, only: Option<&NamespaceId>) -> Self {
+        let first = Self::gather(deps, only).await;
+        // A switchover during the calls leaves evidence from both sides of it, which would look
+        // like a loss of protection.
+        let has_moved = |member: &Member| {
+            let now = deps.registry.by_id(&member.namespace.id);
+            now.is_some_and(|now| now.failover_version != member.namespace.failover_version)
         };
-        return (state, detail.to_owned());
-    };
-    let (row, now, peer) = (member.row(), deps.now(), &member.peer);
-    let standby = member.standby();
-    if let Some(until) = member.suspended_until(now) {
-        return (Suspended, format!("until {}", time::to_proto(until)));
-    }
-    if row.phase == SyncPhase::CatchingUp {
-        let detail = format!("writes do not wait for {standby} until it has caught up");
-        return (Alone, detail);
-    }
-    let reading = match reading {
-        Ok(reading) => reading,
-        Err(cause) => return (NotArmed, cause.to_string()),
-    };
-    if let Some(failure) = failures.get(standby) {
-        return (NotArmed, failure.clone());
-    }
-    let register = reading.snapshot.register(namespace.id.as_str()).value;
-    let theirs = reading.snapshot.heartbeat(peer.as_str()).value;
-    let evidence = Evidence {
-        register: register.as_ref(),
-        session: reading.session(),
-        peer_session: theirs.as_ref().map(|heartbeat| heartbeat.session.as_str()),
-        is_healthy: true,
-        has_peer_failed: false,
-    };
-    let is_interrupted = (register.iter()).any(|register| {
-        let known = register.sessions.get(row.here).map(String::as_str);
-        known.is_some() && known != evidence.session
-    });
-    let detail = match (is_armed(&row, &evidence), member.cooldown(now)) {
-        (true, None) if member.policy.observes => return (Observing, String::new()),
-        (true, None) => return (Armed, String::new()),
-        (true, Some(left)) => format!(
-            "the minimum time between failovers ends in {} s",
-            left.as_secs() + 1
-        ),
-        _ if theirs.is_none() => {
-            format!("waiting for {peer}'s first heartbeat; it must use the same witness")
+        if first.members.values().any(has_moved) {
+            return Self::gather(deps, only).await;
         }
-        _ => match register.filter(|register| row.version < register.version) {
-            Some(register) => format!("the witness shows {} as active", register.active),
-            None if is_interrupted => "a heartbeat was interrupted, or the witness or a database was replaced; both clusters must run to arm it again".to_owned(),
-            None => format!("waiting until {standby} has been compared and is in sync"),
-        },
+        first
+    }
+
+    /// Counts the namespaces that are neither armed, observing nor suspended.
+    pub fn count_unarmed(&self) -> usize {
+        let states = self.members.values().map(|m| self.describe(m).state());
+        states
+            .filter(|state| matches!(state, AutomaticState::Alone | AutomaticState::NotArmed))
+            .count()
+    }
+
+    async fn gather(deps: &AutomaticDeps, only: Option<&NamespaceId>) -> Self {
+        let mut members = deps.members();
+        members.retain(|member| only.is_none_or(|id| *id == member.namespace.id));
+        // The standby of a cluster that is alone is probably down, and its verdict is not needed.
+        let standbys: BTreeSet<ClusterName> = members
+            .iter()
+            .filter(|member| member.is_active() && member.phase != SyncPhase::CatchingUp)
+            .map(|member| member.peer.clone())
+            .collect();
+        let requests = Vec::from_iter(
+            standbys
+                .iter()
+                .map(|name| Verdicts::request(deps, name, only)),
+        );
+        let (reading, verdicts) =
+            tokio::join!(Reading::for_status(deps, READ_TIMEOUT), join_all(requests));
+        Self {
+            members: members
+                .into_iter()
+                .map(|m| (m.namespace.id.clone(), m))
+                .collect(),
+            reading,
+            serving: deps.probe.report(),
+            verdicts: standbys.into_iter().zip(verdicts).collect(),
+        }
+    }
+
+    fn witness_error(&self) -> Option<String> {
+        match &self.reading {
+            Err(error) => Some(error.to_string()),
+            // The controller may have stopped, and its last error would then block `auto enable`.
+            Ok(_) if self.members.is_empty() => None,
+            Ok(reading) => reading.witness_error().map(str::to_owned),
+        }
+    }
+
+    fn describe(&self, member: &Member) -> AutomaticFailover {
+        let (state, detail) = if member.phase == SyncPhase::CatchingUp {
+            let standby = member.standby();
+            let detail = format!("writes do not wait for {standby} until it has caught up");
+            (AutomaticState::Alone, detail)
+        } else if member.is_active() {
+            self.at_active_cluster(member).into_proto()
+        } else {
+            Protection::of_this_standby(member, &self.reading, &self.serving).into_proto()
+        };
+        let Some(end) = member.suspended_until().map(time::to_proto) else {
+            return entry(&member.namespace, state, detail);
+        };
+        let is_armed_afterwards =
+            !matches!(state, AutomaticState::Alone | AutomaticState::NotArmed);
+        let detail = if is_armed_afterwards {
+            format!("until {end}")
+        } else {
+            format!("until {end}; also not armed: {detail}")
+        };
+        AutomaticFailover {
+            is_armed_afterwards: Some(is_armed_afterwards),
+            ..entry(&member.namespace, AutomaticState::Suspended, detail)
+        }
+    }
+
+    /// Returns the standby's verdict, unless this cluster knows that the register must be armed again.
+    fn at_active_cluster(&self, member: &Member) -> Protection {
+        let reading = match standby::usable(member, &self.reading) {
+            Ok(reading) => reading,
+            Err(unprotected) => return unprotected,
+        };
+        let row = member.row();
+        let witnessed = reading.of(member);
+        let evidence = witnessed.evidence(member.fitness(&self.serving), PeerCondition::Unobserved);
+        let not_armed = |obstacle| {
+            let cause = explain::obstacle(obstacle, member, &row, evidence.register, &self.serving);
+            Protection::NotArmed(cause)
+        };
+        let theirs = self.verdicts[&member.peer].on(member, reading);
+        match (armed_register(&row, &evidence), theirs) {
+            // This cluster has been deposed, whether or not it can reach its successor.
+            (Err(obstacle @ Obstacle::Superseded), _) => not_armed(obstacle),
+            (Ok(_), _) if mutant::is(Mutant::StatusIgnoresStandby) => Protection::Armed,
+            (Ok(_), theirs) | (Err(_), theirs @ Protection::NotArmed(_)) => theirs,
+            (Err(obstacle), _) => not_armed(obstacle),
+        }
+    }
+}
+
+/// Describes a namespace that does not fail over automatically to or from this cluster.
+fn describe_other(namespace: &Namespace) -> AutomaticFailover {
+    use AutomaticState::{NotArmed, Off};
+    let (state, detail) = match (namespace.automatic_setting(), namespace.automatic_policy()) {
+        (Setting::Off, _) if namespace.synchronous().is_none() => {
+            (Off, "the namespace is not synchronous")
+        }
+        (Setting::Off, _) => (Off, "run `meridian auto enable`"),
+        (Setting::Overridden, _) => (Off, "an operator has overridden the witness"),
+        (_, None) => (NotArmed, "the namespace has no synchronous standby"),
+        (_, Some(_)) => (NotArmed, "ask one of the two synchronous clusters"),
     };
-    (NotArmed, detail)
+    entry(namespace, state, detail.to_owned())
+}
+
+fn entry(namespace: &Namespace, state: AutomaticState, detail: String) -> AutomaticFailover {
+    let standby = namespace.synchronous().and_then(|sync| sync.standby);
+    AutomaticFailover {
+        namespace: namespace.name.to_string(),
+        active_cluster: namespace.active_cluster.to_string(),
+        standby_cluster: standby.map(ToString::to_string).unwrap_or_default(),
+        policy: namespace.automatic_setting().to_string(),
+        state: state.into(),
+        detail,
+        is_armed_afterwards: None,
+    }
 }

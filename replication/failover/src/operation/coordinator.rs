@@ -3,6 +3,7 @@
 use proto_failover::meridian::failover::v1::{
     CheckResult, CheckStatus, Operation, OperationKind, Outcome, StartOperationRequest,
 };
+use proto_ids::ClusterName;
 
 use super::{
     forced,
@@ -13,7 +14,7 @@ use crate::{
     context::MoveContext,
     error::FailoverError,
     preflight::{checks, evidence::Evidence, gather, loss, names::TARGET_SERVICES, verdict},
-    serving,
+    serving::{self, NoWork},
 };
 
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -111,20 +112,19 @@ async fn repeat(
 async fn run(context: MoveContext, request: StartOperationRequest, journal: Journal) -> Conclusion {
     let conclusion = Box::pin(change_active(&context, &request, &journal)).await;
     match conclusion.0 {
-        Outcome::Done => conclude_with_work(&context).await,
+        Outcome::Done => conclude_by_work(&context.target, serving::wait_for_work(&context).await),
         _ => conclusion,
     }
 }
 
-/// Concludes an operation whose target has become active.
-pub(crate) async fn conclude_with_work(context: &MoveContext) -> Conclusion {
-    let Err(cause) = serving::wait_for_work(context).await else {
+/// Concludes an operation whose target has become active, by whether it then did work.
+pub(crate) fn conclude_by_work(target: &ClusterName, work: Result<(), NoWork>) -> Conclusion {
+    let Err(NoWork { cause }) = work else {
         return Conclusion(Outcome::Done, String::new());
     };
     let detail = format!(
-        "{} is active, but has not shown that it can run workflows: {cause}. Restore that service, \
-         or move the namespace to another cluster",
-        context.target
+        "{target} is active, but has not shown that it can run workflows: {cause}. Restore that service, \
+         or move the namespace to another cluster"
     );
     Conclusion(Outcome::Open, detail)
 }

@@ -73,6 +73,7 @@ pub(crate) async fn take(
                 .filter_map(|standby| Some(progress?.of(namespace, standby)))
                 .collect(),
             verifications: verifications.collect(),
+            verdict: None,
         }
     });
     ClusterSurvey {

@@ -7,12 +7,15 @@ use serde::{Deserialize, Serialize};
 
 /// A cluster that was out of contact for longer could have missed both a change and a restore.
 const GAP_SECONDS_MAX: u64 = 10;
+/// The limit while a member responds without a quorum. That member may have been cut off from the
+/// others, and an operator could rebuild the witness from it, but not this quickly.
+const ELECTION_SECONDS_MAX: u64 = 60;
 
 /// One cluster's heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Heartbeat {
-    /// Never used twice.
+    /// The id of the cluster's database, a colon, and a part that is never used twice.
     pub session: String,
     /// Rises with each heartbeat.
     pub count: u64,
@@ -23,6 +26,26 @@ pub struct Heartbeat {
     /// Whether the cluster can run workflows.
     #[serde(rename = "outage")]
     pub health: Health,
+}
+
+/// The copy of a heartbeat in the cluster's own database.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StoredHeartbeat {
+    /// The heartbeat.
+    #[serde(flatten)]
+    pub heartbeat: Heartbeat,
+    /// Why it does not advance. Only one frontend writes heartbeats, but each reports the status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness_error: Option<String>,
+}
+
+/// A period without heartbeats in which members of the witness kept responding, as they do in an
+/// election. A restore stops every member, so it can hide only in the gaps between the responses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contact {
+    witness_id: u64,
+    first: i64,
+    last: i64,
 }
 
 /// Whether a cluster can run workflows, by its own report.
@@ -82,6 +105,34 @@ pub enum Beat {
     Restart,
 }
 
+impl Contact {
+    /// Extends the period by a response at the time `now`, or begins a new one.
+    pub fn extended(previous: Option<Self>, witness: Lineage, now: i64) -> Self {
+        let unbroken = previous.filter(|contact| contact.reaches(witness, now));
+        Self {
+            witness_id: witness.id,
+            first: unbroken.map_or(now, |contact| contact.first),
+            last: now,
+        }
+    }
+
+    fn reaches(self, witness: Lineage, now: i64) -> bool {
+        self.witness_id == witness.id && self.last.abs_diff(now) <= GAP_SECONDS_MAX
+    }
+
+    /// Whether it leaves no long gap between the heartbeat and `now`.
+    fn bridges(self, heartbeat: &Heartbeat, now: i64) -> bool {
+        self.first <= heartbeat.time.saturating_add_unsigned(GAP_SECONDS_MAX)
+            && self.reaches(heartbeat.lineage, now)
+            && heartbeat.time.abs_diff(now) <= ELECTION_SECONDS_MAX
+    }
+}
+
+/// Returns the id of the database to which a session belongs.
+pub fn database_of(session: &str) -> &str {
+    session.rsplit_once(':').map_or(session, |(id, _)| id)
+}
+
 impl Lineage {
     fn continues(self, earlier: Self) -> bool {
         self.id == earlier.id && earlier.term <= self.term && earlier.index <= self.index
@@ -93,12 +144,13 @@ pub fn beat(
     stored: Option<&Heartbeat>,
     witnessed: Option<&Heartbeat>,
     witness: Lineage,
+    contact: Option<Contact>,
     now: i64,
 ) -> Beat {
     let both = stored.zip(witnessed).filter(|(stored, witnessed)| {
-        stored.session == witnessed.session
-            && witness.continues(stored.lineage)
-            && stored.time.abs_diff(now) <= GAP_SECONDS_MAX
+        let was_in_contact = stored.time.abs_diff(now) <= GAP_SECONDS_MAX
+            || contact.is_some_and(|contact| contact.bridges(stored, now));
+        stored.session == witnessed.session && witness.continues(stored.lineage) && was_in_contact
     });
     match both.and_then(|(stored, witnessed)| stored.count.checked_sub(witnessed.count)) {
         Some(0) => Beat::Advance,
@@ -150,11 +202,67 @@ mod tests {
             (Some(of("b", 7)), Beat::Restart),
             (None, Beat::Restart),
         ] {
-            let next = beat(Some(&of("a", 7)), witnessed.as_ref(), Lineage::default(), 0);
+            let next = beat(
+                Some(&of("a", 7)),
+                witnessed.as_ref(),
+                Lineage::default(),
+                None,
+                0,
+            );
             assert_eq!(next, expected);
         }
-        let next = beat(None, Some(&of("a", 7)), Lineage::default(), 0);
+        let next = beat(None, Some(&of("a", 7)), Lineage::default(), None, 0);
         assert_eq!(next, Beat::Restart);
+    }
+
+    #[test]
+    fn both_stored_forms_read_each_other() {
+        let heartbeat = Heartbeat {
+            lineage: Lineage {
+                id: u64::MAX,
+                ..Default::default()
+            },
+            ..of("a", 7)
+        };
+        let plain = serde_json::to_string(&heartbeat).unwrap();
+        let mut stored: StoredHeartbeat = serde_json::from_str(&plain).unwrap();
+        assert_eq!(serde_json::to_string(&stored).unwrap(), plain);
+        stored.witness_error = Some("no leader".into());
+        let extended = serde_json::to_string(&stored).unwrap();
+        assert_eq!(serde_json::from_str(&extended).ok(), Some(heartbeat));
+    }
+
+    #[test]
+    fn the_session_survives_an_election_in_which_a_member_responds() {
+        let lineage = |id, term, index| Lineage { id, term, index };
+        let same = Heartbeat {
+            lineage: lineage(1, 3, 50),
+            ..of("a", 7)
+        };
+        let next = |responder, times: &[i64], witness, now| {
+            let extend = |contact, &time| Some(Contact::extended(contact, responder, time));
+            let contact = times.iter().fold(None, extend);
+            beat(Some(&same), Some(&same), witness, contact, now)
+        };
+        let elected = lineage(1, 5, 52);
+        for (times, now, expected) in [
+            (&[10, 20][..], 30, Beat::Advance),
+            (&[11, 20], 30, Beat::Restart),
+            (&[10, 21], 30, Beat::Restart),
+            (&[10, 20], 31, Beat::Restart),
+            (&[10, 20, 30, 40, 50, 60], 60, Beat::Advance),
+            (&[10, 20, 30, 40, 50, 60], 61, Beat::Restart),
+        ] {
+            assert_eq!(
+                next(elected, times, elected, now),
+                expected,
+                "{times:?} {now}"
+            );
+        }
+        let another = lineage(2, 5, 52);
+        assert_eq!(next(another, &[10], elected, 20), Beat::Restart);
+        let restored = lineage(1, 2, 4);
+        assert_eq!(next(elected, &[10], restored, 20), Beat::Restart);
     }
 
     #[test]
@@ -172,7 +280,7 @@ mod tests {
             (lineage(1, 2, 50), 0, Beat::Restart),
             (lineage(1, 3, 49), 0, Beat::Restart),
         ] {
-            let next = beat(Some(&same), Some(&same), witness, now);
+            let next = beat(Some(&same), Some(&same), witness, None, now);
             assert_eq!(next, expected, "{witness:?} at {now}");
         }
     }

@@ -8,8 +8,12 @@
 
 mod decide;
 mod heartbeat;
+mod input;
 mod register;
 
-pub use decide::{Evidence, Obstacle, Row, Step, decide, is_armed};
-pub use heartbeat::{Beat, Health, Heartbeat, Lineage, beat};
+pub use decide::{Obstacle, Step, Verdict, armed_register, decide, verdict};
+pub use heartbeat::{
+    Beat, Contact, Health, Heartbeat, Lineage, StoredHeartbeat, beat, database_of,
+};
+pub use input::{Evidence, Fitness, Mode, PeerCondition, Row};
 pub use register::{Register, State};

@@ -69,6 +69,7 @@ impl Action {
             Self::Run { meanwhile, .. } => meanwhile.iter().map(|l| l.cluster.as_str()).collect(),
             Self::Delay { .. }
             | Self::Heal {}
+            | Self::KillIfArmed { .. }
             | Self::ExpectAttribute { .. }
             | Self::ExpectLogged { .. }
             | Self::Settings { .. }
@@ -87,6 +88,7 @@ impl Action {
         match self {
             Self::SetClock { .. }
             | Self::Witness { .. }
+            | Self::KillIfArmed { .. }
             | Self::Backup {
                 within: Some(_), ..
             }
@@ -144,6 +146,7 @@ impl Action {
         matches!(
             self,
             Self::Kill { .. }
+                | Self::KillIfArmed { .. }
                 | Self::BufferedSignals { .. }
                 | Self::InterruptSwitchover { .. }
                 | Self::Wipe { .. }
@@ -273,7 +276,11 @@ impl Action {
             Self::DamageRows { cluster, .. } => format!("damage stored rows in {cluster}"),
             Self::LoseLists { cluster } => format!("{cluster} loses its visibility index"),
             Self::CrashInReplay { cluster, .. } => format!("kill -9 {cluster} during a DLQ replay"),
-            Self::ExpectLogged { text } => format!("a server has logged {text:?}"),
+            Self::ExpectLogged { text, times } => match times {
+                Some(times) => format!("the servers have logged {text:?} {times} times"),
+                None => format!("a server has logged {text:?}"),
+            },
+            Self::KillIfArmed { .. } => "if failover is armed, the standby takes over".to_owned(),
             Self::Poison { from, to, .. } => format!("corrupt rows in {from} and {to}"),
             Self::ExpectSetAside { from, .. } => {
                 format!("{from} moves unprocessable tasks to the DLQ")

@@ -8,6 +8,8 @@ use cluster_runtime::Random;
 const CLUSTERS: [&str; 2] = ["west", "east"];
 /// Below and above the times after which a cluster continues alone or takes over.
 const RUN_MS: [u64; 5] = [500, 2_000, 3_500, 5_000, 8_000];
+/// One-way latencies of the links between the clusters, and to the witness.
+const LATENCY_MS: [u64; 3] = [0, 20, 80];
 
 /// The first steps of the drill.
 pub(super) const ENABLE: &str = r#"do = "command", cluster = "west", line = "auto enable --namespace drill --min-interval 0s", within = "120s""#;
@@ -16,9 +18,22 @@ const REARM: [&str; 2] = [
     r#"do = "command", cluster = "west", line = "auto status --namespace drill", within = "120s""#,
 ];
 
-/// Up to three faults that pile up, each with its cluster and the time until the next.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Episode(Vec<(Fault, &'static str, u64)>);
+pub(super) struct Episode {
+    /// Up to three faults that pile up, each with its cluster and the time until the next.
+    faults: Vec<(Fault, &'static str, u64)>,
+    latency_ms: u64,
+    status_test: Option<StatusTest>,
+}
+
+/// When the episode kills the active cluster if any status says `armed`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum StatusTest {
+    /// While the faults last.
+    DuringFaults,
+    /// At the first such status after the repairs.
+    AfterRepairs,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
@@ -57,14 +72,28 @@ impl Episode {
                 pick(random, &RUN_MS),
             )
         };
-        Self((0..=random.number() % 3).map(draw).collect())
+        let status_tests = [
+            None,
+            Some(StatusTest::DuringFaults),
+            Some(StatusTest::AfterRepairs),
+        ];
+        Self {
+            faults: (0..=random.number() % 3).map(draw).collect(),
+            latency_ms: pick(random, &LATENCY_MS),
+            status_test: pick(random, &status_tests),
+        }
     }
 
     pub(super) fn steps(&self) -> Vec<String> {
         let run = |ms: u64| format!(r#"do = "run", for = "{ms}ms""#);
-        let (mut steps, mut repairs) = (Vec::new(), vec![r#"do = "heal""#.to_owned()]);
+        let ms = self.latency_ms;
+        let latency = (0 < ms).then(|| format!(r#"do = "delay", by = "{ms}ms""#));
+        let heal = r#"do = "heal""#.to_owned();
+        let mut steps = Vec::from_iter(latency.clone());
+        let mut repairs = vec![heal.clone()];
+        repairs.extend(latency);
         if self
-            .0
+            .faults
             .iter()
             .any(|(fault, ..)| *fault == Fault::Witness("restore"))
         {
@@ -73,7 +102,7 @@ impl Episode {
             steps.push(run(2_000) + ", calm = true");
         }
         let mut stopped = Vec::new();
-        for &(fault, cluster, run_ms) in &self.0 {
+        for &(fault, cluster, run_ms) in &self.faults {
             let on_cluster = |action: &str| format!(r#"do = "{action}", cluster = "{cluster}""#);
             let witness = |fault: &str| format!(r#"{}, fault = "{fault}""#, on_cluster("witness"));
             let partition = r#"do = "partition""#.to_owned();
@@ -97,7 +126,15 @@ impl Episode {
             }
             steps.push(run(run_ms));
         }
-        [steps, repairs, REARM.map(str::to_owned).into()].concat()
+        if let Some(test) = self.status_test {
+            let kill = r#"do = "kill_if_armed""#;
+            match test {
+                StatusTest::DuringFaults => steps.push(kill.to_owned()),
+                StatusTest::AfterRepairs => repairs.push(format!(r#"{kill}, within = "120s""#)),
+            }
+            repairs.extend(CLUSTERS.map(|name| format!(r#"do = "start", cluster = "{name}""#)));
+        }
+        [steps, repairs, REARM.map(str::to_owned).into(), vec![heal]].concat()
     }
 }
 

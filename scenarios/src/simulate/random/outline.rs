@@ -528,6 +528,7 @@ mod tests {
             "update_namespace",
             "sync",
             "witness",
+            "kill_if_armed",
         ] {
             assert!(actions.contains(action), "no seed draws {action}");
         }

@@ -1,9 +1,22 @@
 //! Automatic failover as operators control it. The drills and the model cover its safety.
 
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
 use cluster_rpc::serve::{Listener, ServeOptions};
 use cluster_runtime::{Tasks, network::Listening};
+use futures::{FutureExt, future::BoxFuture};
 use scenarios_sim::test_env::{env, listen_on_free_port, simulate};
-use schema_store::memory::MemoryStore;
+use schema_store::{
+    Store,
+    memory::MemoryStore,
+    observed::{Failure, Fate, Observer, Part, observed},
+};
 
 use super::{clients::receive, *};
 use crate::cluster::stop;
@@ -16,20 +29,40 @@ struct Sites {
     _folder: tempfile::TempDir,
 }
 
-/// `orders` is synchronous, and `auto enable` has run with these options.
-async fn armed(options: &str) -> Sites {
+/// Refuses writes while it is set, as etcd does when its quota is used up.
+#[derive(Default)]
+struct Full(AtomicBool);
+
+impl Observer for Full {
+    fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
+        let is_refused = operation == "SetRecord" && self.0.load(Ordering::Relaxed);
+        is_refused.then(|| async { Fate::Refused }.boxed())
+    }
+
+    fn called(&self, _: Part, _: &'static str, _: Duration, _: Option<Failure>) {}
+}
+
+/// Returns the witness's tasks, and the value of `system.witnessAddress`.
+async fn start_witness(store: Store) -> (Tasks, String) {
     let (witness, any) = (Tasks::new("witness"), ([127, 0, 0, 1], 0).into());
     let network = env().network;
     let listener = Listener::bind(&network, any, None, ServeOptions::public());
     let listener = listener.await.unwrap();
-    // The client must skip the first member.
-    let address = format!("'no-port,{}'", listener.address());
-    let routes = replication_witness::routes(
-        MemoryStore::new().store().record,
-        1,
-        replication_witness::Clients::All,
-    );
+    let address = listener.address().to_string();
+    let routes = replication_witness::routes(store.record, 1, replication_witness::Clients::All);
     listener.serve(&witness, "witness", routes);
+    (witness, address)
+}
+
+/// `orders` is synchronous, and `auto enable` has run with these options.
+async fn armed(options: &str) -> Sites {
+    let (witness, address) = start_witness(MemoryStore::new().store()).await;
+    // The client must skip the first member.
+    armed_with(witness, &format!("no-port,{address}"), options).await
+}
+
+async fn armed_with(witness: Tasks, address: &str, options: &str) -> Sites {
+    let address = format!("'{address}'");
     let (folder, webhook) = (tempfile::tempdir().unwrap(), listen_on_free_port().await);
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "sesame\n").unwrap();
@@ -144,6 +177,8 @@ async fn writes_can_wait_for_the_standby_until_an_operator_acts() {
     stop([sites.east]).await;
     assert!(!can_start(&sites.west).await);
     assert_eq!(state(&sites.west).await, "not_armed");
+    let status = refusal(&sites.west, "auto status").await;
+    assert!(status.contains("--durability async"), "{status}");
     expect(&sites.west, 0, "namespace update --durability async").await;
     assert!(can_start(&sites.west).await);
     stop([sites.west]).await;
@@ -167,8 +202,72 @@ async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
     );
     let suspended = expect(&east, 0, "auto disable --until 5s").await;
     assert_eq!(suspended["namespaces"][0]["state"], "suspended");
+    assert_eq!(suspended["namespaces"][0]["is_armed_afterwards"], true);
     until("it is armed again", async || state(&west).await == "armed").await;
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn two_pairs_with_the_same_names_share_a_witness() {
+    simulate();
+    let (witness, address) = start_witness(MemoryStore::new().store()).await;
+    let production = armed_with(witness.clone(), &address, "").await;
+    let staging = armed_with(witness, &address, "--wait 30s").await;
+    // One pair's west is still running while the other's is down, and the other way round for east.
+    stop([production.west, staging.east]).await;
+    assert_eq!(
+        receive(&*production.webhook, 200).await["event"],
+        "failover"
+    );
+    assert_eq!(
+        receive(&*staging.webhook, 200).await["event"],
+        "continue_alone"
+    );
+    stop([production.east, staging.west]).await;
+}
+
+#[tokio::test]
+async fn a_witness_that_refuses_writes_is_named_and_keeps_the_sessions() {
+    simulate();
+    let full = Arc::new(Full::default());
+    let (witness, address) =
+        start_witness(observed(MemoryStore::new().store(), full.clone())).await;
+    let sites = armed_with(witness, &address, "").await;
+    let until_unarmed = async |count: &str| {
+        for cluster in [&sites.west, &sites.east] {
+            until("the gauge follows the status", async || {
+                let text = cluster.node.metrics().text();
+                text.lines().any(|line| {
+                    line.starts_with("meridian_automatic_failover_unarmed_namespaces")
+                        && line.rsplit(' ').next() == Some(count)
+                })
+            })
+            .await;
+        }
+    };
+    until_unarmed("0").await;
+
+    full.0.store(true, Ordering::Relaxed);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    for cluster in [&sites.west, &sites.east] {
+        let report = expect(cluster, 1, "auto status").await;
+        for text in [&report["witness_error"], &report["namespaces"][0]["detail"]] {
+            assert!(
+                text.to_string().contains("cannot use the witness"),
+                "{report}"
+            );
+        }
+    }
+    until_unarmed("1").await;
+
+    stop([sites.west]).await;
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    full.0.store(false, Ordering::Relaxed);
+    until("east takes over", async || {
+        state(&sites.east).await == "alone"
+    })
+    .await;
+    stop([sites.east]).await;
 }
 
 #[tokio::test]

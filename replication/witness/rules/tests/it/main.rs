@@ -1,3 +1,4 @@
 //! Tests of the rules of automatic failover.
 
 mod model;
+mod restrictions;

@@ -1,0 +1,45 @@
+//! What the jobs and the status of automatic failover share.
+
+use std::sync::Arc;
+
+use cluster_probe::Probe;
+use namespaces::Registry;
+use proto_ids::Timestamp;
+use replication_witness::Witness;
+use schema_store::record::RecordStore;
+
+use super::member::Member;
+use crate::{operation::log::OperationLog, switchover::Switchovers};
+
+/// Elects the frontend that runs both jobs.
+pub(super) const RING_KEY: &str = "automatic-failover";
+
+/// The dependencies of automatic failover.
+pub(crate) struct AutomaticDeps {
+    /// Changes namespaces, compares runs and calls the peer.
+    pub cluster: Switchovers,
+    pub registry: Registry,
+    pub probe: Probe,
+    pub witness: Witness,
+    /// Stores this cluster's heartbeat, and the webhook's outbox.
+    pub records: Arc<dyn RecordStore>,
+    pub operations: OperationLog,
+}
+
+impl AutomaticDeps {
+    pub(super) fn now(&self) -> Timestamp {
+        Timestamp::from_nanos(self.cluster.env.clock.now_nanos())
+    }
+
+    /// The time in the unit of heartbeats.
+    pub(super) fn now_seconds(&self) -> i64 {
+        self.now().millis() / 1_000
+    }
+
+    /// Returns the cached namespaces that fail over automatically to or from this cluster.
+    pub(super) fn members(&self) -> Vec<Member> {
+        let synchronous = self.registry.synchronous();
+        let member = |namespace| Member::of(&self.cluster.clusters, namespace, self.now());
+        synchronous.values().filter_map(member).collect()
+    }
+}
