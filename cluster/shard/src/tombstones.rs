@@ -15,7 +15,7 @@ use schema_store::{StoreError, queue::QueueStore};
 use crate::{
     error::{ReadError, ShardError, TxnError},
     shard::{Shard, TombstonesRead},
-    txn::Txn,
+    txn::{Announcement, Txn},
 };
 
 /// How the names of the durable queues begin; the shard follows.
@@ -77,6 +77,40 @@ async fn read_all(
 impl Shard {
     /// [`Self::delete_run`] for a run that has to go in all clusters: it leaves a tombstone first.
     pub async fn delete_run_for_good(&self, key: &RunKey) -> Result<(), ShardError> {
+        self.remove_with_tombstone(key, None).await
+    }
+
+    /// Stores the task that deletes a run in the other clusters. Returns `None` if the run does not
+    /// exist, or its namespace is not replicated.
+    pub async fn announce_deletion(
+        &self,
+        key: &RunKey,
+    ) -> Result<Option<Announcement>, TxnError<ShardError>> {
+        let announce = async |txn: &mut Txn| {
+            if !txn.namespace().is_replicated() || txn.peek(&key.run_id).await?.is_none() {
+                return Ok(None);
+            }
+            txn.announce_deletion(&key.run_id).map(Some)
+        };
+        self.replicate(&key.namespace_id, &key.workflow_id, announce)
+            .await
+    }
+
+    /// Like [`Self::delete_run_for_good`], and ensures that the run's last replication task is its
+    /// deletion.
+    pub async fn delete_announced(
+        &self,
+        key: &RunKey,
+        announcement: Announcement,
+    ) -> Result<(), ShardError> {
+        self.remove_with_tombstone(key, Some(announcement)).await
+    }
+
+    async fn remove_with_tombstone(
+        &self,
+        key: &RunKey,
+        announcement: Option<Announcement>,
+    ) -> Result<(), ShardError> {
         let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
         let namespace = namespace.filter(|namespace| namespace.is_global);
         let version = namespace.map(|namespace| namespace.failover_version);
@@ -91,7 +125,7 @@ impl Shard {
             }
             (Err(ReadError::Shard(error)), _) => return Err(error),
         }
-        self.delete_run(key).await
+        self.remove_run(key, announcement).await
     }
 
     /// Stores a tombstone for a run that is missing but may yet arrive: in a backfill, or on the

@@ -11,7 +11,7 @@ use crate::{
     error::{Ended, ReadError, ShardError, TxnError, UpdateError},
     record,
     shard::{Shard, key_of},
-    txn::{Mode, Txn},
+    txn::{Announcement, Mode, Txn},
 };
 
 /// The result of an update.
@@ -124,6 +124,14 @@ impl Shard {
     /// Deletes a run with its history: branches first, so that a crash leaves the run, and with it the
     /// reason to come again. Allowed on a standby. A run that does not exist is deleted.
     pub async fn delete_run(&self, key: &RunKey) -> Result<(), ShardError> {
+        self.remove_run(key, None).await
+    }
+
+    pub(crate) async fn remove_run(
+        &self,
+        key: &RunKey,
+        announcement: Option<Announcement>,
+    ) -> Result<(), ShardError> {
         // All under the lock: the store keeps shared events only for branches that it has. A reset has stored its branch before, or
         // finds the run gone.
         let delete = async |txn: &mut Txn| {
@@ -142,6 +150,9 @@ impl Shard {
                     .history
                     .history_delete(&branch)
                     .await?;
+            }
+            if let Some(announcement) = announcement {
+                txn.renew_announcement(&key.run_id, announcement)?;
             }
             txn.delete(&key.run_id)
         };

@@ -20,6 +20,7 @@ use crate::{
     shard::Shard,
 };
 
+mod announcement;
 mod current;
 mod handed_out;
 mod locked;
@@ -27,6 +28,8 @@ mod overwrite;
 mod staged;
 mod stored_rows;
 mod submit;
+
+pub use announcement::Announcement;
 
 use handed_out::HandedOut;
 pub(crate) use locked::Locked;

@@ -229,6 +229,41 @@ async fn a_deposed_cluster_repeats_its_own_deletions_for_a_peer_that_missed_task
 }
 
 #[tokio::test]
+async fn a_deletion_is_sent_again_if_a_retried_request_has_followed_it() {
+    simulate();
+    for is_retried in [false, true] {
+        let world = World::new(1, 1).await;
+        let run = key("wf", RUN);
+        world.west.start("wf", RUN).await;
+        world.west.ask(&run, Terminate::default()).await;
+        let shard = world.west.shard("wf").await;
+        let announcement = shard.announce_deletion(&run).await.unwrap().unwrap();
+        if is_retried {
+            let requested = shard.update(&run, |run, ctx| {
+                let transition = Transition {
+                    tasks: run.request_deletion(ctx),
+                    durability: Durability::Durable,
+                    ..Transition::default()
+                };
+                Ok((transition, ()))
+            });
+            requested.await.unwrap();
+        }
+        deliver(&world.west, &world.east).await;
+        let has_copy = world.east.read("wf", RUN, |_| ()).await.is_some();
+        assert_eq!(has_copy, is_retried, "east fetches the run again");
+
+        let delivered = shard.replication_watermark().borrow().get();
+        shard.delete_announced(&run, announcement).await.unwrap();
+        let mut tasks = Stream::all(&world.west, &world.east).await;
+        tasks.retain(|task| delivered <= task.source_task_id);
+        let types: Vec<_> = tasks.iter().map(ReplicationTask::task_type).collect();
+        let expected = is_retried.then_some(ReplicationTaskType::DeleteExecutionTask);
+        assert_eq!(types, expected.as_slice());
+    }
+}
+
+#[tokio::test]
 async fn an_interrupted_deletion_is_sent_as_a_deletion() {
     simulate();
     let world = World::new(1, 1).await;

@@ -3,7 +3,7 @@
 use proto_ids::RunKey;
 
 use cluster_archive::Trigger;
-use cluster_core::{MutableState, Task, TaskKind};
+use cluster_core::{MutableState, Task};
 use cluster_shard::{
     EndOfRun, ExecutionMode, Outcome, QueuedTask, ReadError, Shard, ShardError, Txn, TxnError,
 };
@@ -172,19 +172,18 @@ pub async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
         }
         Err(error) => return after_read(error),
     };
+    let mut announcement = None;
     if cause == Cause::Asked || end == EndOfRun::GivenUp {
-        let apply_to_run = async |txn: &mut Txn| tell_others(txn, run).await;
-        match shard
-            .replicate(&run.namespace_id, &run.workflow_id, apply_to_run)
-            .await
-        {
-            Ok(()) | Err(TxnError::NamespaceNotFound(_)) => {}
+        match shard.announce_deletion(run).await {
+            Ok(stored) => announcement = stored,
+            Err(TxnError::NamespaceNotFound(_)) => {}
             Err(_) => return Outcome::Retry(SOON),
         }
     }
-    let deleted = match (cause, end) {
-        (Cause::Retention, EndOfRun::NotOwed) => shard.delete_run(run).await,
-        _ => shard.delete_run_for_good(run).await,
+    let deleted = match (announcement, cause, end) {
+        (Some(announcement), ..) => shard.delete_announced(run, announcement).await,
+        (None, Cause::Retention, EndOfRun::NotOwed) => shard.delete_run(run).await,
+        (None, ..) => shard.delete_run_for_good(run).await,
     };
     match deleted {
         Ok(()) => Outcome::Done,
@@ -196,21 +195,4 @@ pub async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
             Outcome::Retry(SOON)
         }
     }
-}
-
-async fn tell_others(txn: &mut Txn, run: &RunKey) -> Result<(), ShardError> {
-    if !txn.namespace().is_replicated() {
-        return Ok(());
-    }
-    let Some(ms) = txn.peek(&run.run_id).await? else {
-        return Ok(());
-    };
-    // By it a cluster that has not heard of its loss of the namespace yet asks, instead of keeping the run.
-    let version = ms.last_version().max(txn.namespace().failover_version);
-    let task = Task {
-        version,
-        fire_at: None,
-        kind: TaskKind::ReplicateDelete,
-    };
-    txn.add_tasks(&run.run_id, vec![task])
 }
