@@ -182,6 +182,38 @@ def standby_down(page: Page, pair: Pair) -> None:
     require(east.has_order("alone") and east.has_order("confirmed"), "east is missing acknowledged workflows")
 
 
+def after_automatic_failover(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up(flags=["--witness"])
+    wait_for("failover is armed", lambda: east.command("auto", "status").returncode == 0)
+    # `up --witness` sets no minimum interval, and the page describes the default one.
+    west.cli("auto", "enable")
+    west.start_order("before")
+    pair.kill(west)
+    wait_for(
+        "east has taken over",
+        lambda: any((row["kind"], row["outcome"]) == ("automatic", "done") for row in east.cli("failover", "list")),
+    )
+
+    require("alone" in page.run("1. Confirm the takeover"), "the status is not `alone`")
+    page.run("2. Check clients and workers")
+    east.start_order("alone")
+    pair.restart(west)
+    page.run("3. Bring west back")
+    wait_for("only the interval remains", lambda: "minimum time" in east.command("auto", "status").stdout)
+    # Stands in for the five minutes that the reader waits.
+    east.cli("auto", "enable", "--min-interval", "1s")
+    page.run("4. Wait until failover is armed")
+    page.run("5. Check for repeated work")
+    east.require_active("east")
+    page.run("6. Fail back")
+    east.require_active("west")
+    pair.worker(west)
+    west.pay("before")
+    west.pay("alone")
+    west.wait_until_completed("before", "alone")
+
+
 def swap_run_state(database: Path, run_id: str, state: bytes) -> bytes:
     """Overwrites the stored state of a run, and returns the previous state."""
     with contextlib.closing(sqlite3.connect(database, timeout=TIMEOUT)) as connection, connection:
@@ -352,4 +384,5 @@ RUNBOOKS: dict[str, Scenario] = {
     "docs/runbooks/switchover.md": switchover,
     "docs/runbooks/overload.md": overload,
     "docs/runbooks/standby-down.md": standby_down,
+    "docs/runbooks/after-automatic-failover.md": after_automatic_failover,
 }

@@ -6,7 +6,7 @@ import signal
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -125,8 +125,11 @@ class Pair:
         self._env = env
         self._started: list[subprocess.Popen[bytes]] = []
         self._pids: dict[str, int] = {}
+        self._flags: Sequence[str] = ()
 
-    def up(self, settings: Mapping[str, object] | None = None) -> None:
+    def up(self, settings: Mapping[str, object] | None = None, flags: Sequence[str] = ()) -> None:
+        """Starts both clusters. `flags` go to `meridian up`, also when a cluster restarts."""
+        self._flags = flags
         lines = [f"{key}:\n  - value: {json.dumps(value)}\n" for key, value in (settings or {}).items()]
         (self.folder / "settings.yaml").write_text("".join(lines))
         parent = self._serve(self.east, "--processes")
@@ -163,7 +166,8 @@ class Pair:
 
     def _serve(self, cluster: Cluster, *mode: str) -> int:
         ports = ["--port-base", str(self.west.port), "--metrics-port", str(self.metrics_port)]
-        server = self._start(["meridian", "up", *mode, *ports, "--settings", "settings.yaml"], "servers.log")
+        command = ["meridian", "up", *mode, *self._flags, *ports, "--settings", "settings.yaml"]
+        server = self._start(command, "servers.log")
 
         def serves() -> bool:
             if server.poll() is not None:

@@ -108,7 +108,7 @@ def interrupt(number: int, _frame: FrameType | None) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("pages", nargs="*", metavar="PAGE", help="a path or a name such as `rejoin`; default: all")
-    parser.add_argument("--port-base", type=int, default=31000, help="first of 400 ports for the runbooks")
+    parser.add_argument("--port-base", type=int, default=31000, help="first of 600 ports for the runbooks")
     parser.add_argument("--jobs", type=int, default=2, choices=range(1, 9), help="runbooks to run concurrently")
     parser.add_argument("--keep", action="store_true", help="keep logs and databases also when all pages pass")
     args = parser.parse_args()
