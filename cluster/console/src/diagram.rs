@@ -1,10 +1,11 @@
 //! The diagram of this cluster, its peers, and both directions of each link.
 
 use maud::{Markup, html};
+use proto_replication::LAG_MAX;
 
 use crate::{
     format,
-    readiness::{self, LAG_MAX, Namespace},
+    readiness::{self, Namespace},
     topology::{Cluster, Health, Link, Peer, Topology},
     widgets::{self, Icon, Tone},
 };

@@ -15,9 +15,6 @@ use crate::{
     widgets::{self, Tone},
 };
 
-/// The limit of preflight's `lag` check.
-pub(crate) const LAG_MAX: Duration = Duration::from_secs(10);
-
 pub(crate) struct Namespace {
     pub name: String,
     pub id: String,

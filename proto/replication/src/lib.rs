@@ -8,6 +8,9 @@ mod decoded;
 
 pub use decoded::stated;
 
+/// With a longer replication lag, preflight fails and a verification result is stale.
+pub const LAG_MAX: std::time::Duration = std::time::Duration::from_secs(10);
+
 include!(concat!(env!("OUT_DIR"), "/api.rs"));
 
 wire!(meridian::replication::v1::DeadLetter);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, num::NonZeroU32, path::Path};
 
 use anyhow::{Context, anyhow};
 use proto_failover::meridian::failover::v1::{
-    CreatePlanRequest, PlanOptions, PlanProblem, WaveSelector,
+    CreatePlanRequest, PlanOptions, PlanOrigin, PlanProblem, WaveSelector,
 };
 use proto_messages::time;
 use serde::Deserialize;
@@ -96,6 +96,7 @@ impl PlanFile {
             size: wave.size.map_or(0, NonZeroU32::get),
         };
         let request = CreatePlanRequest {
+            origin: PlanOrigin::Operator.into(),
             name: document.name,
             target_cluster: document.to,
             source_cluster: document.from,

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use http::StatusCode;
 use maud::{Markup, html};
-use proto_failover::meridian::failover::v1::{CreatePlanRequest, Plan, PlanOptions, WaveSelector};
+use proto_failover::meridian::failover::v1::{
+    CreatePlanRequest, Plan, PlanOptions, PlanOrigin, WaveSelector,
+};
 use tonic::{Code, Status};
 
 use crate::{
@@ -117,6 +119,7 @@ fn request(visit: &Visit) -> Result<CreatePlanRequest, Status> {
         })?,
     };
     Ok(CreatePlanRequest {
+        origin: PlanOrigin::Operator.into(),
         name: visit.required("name")?.to_owned(),
         target_cluster: visit.cluster().to_owned(),
         source_cluster: visit.param(FROM.name).to_owned(),

@@ -39,6 +39,7 @@ pub(crate) async fn create(
         options.concurrency = CONCURRENCY;
     }
     let mut plan = new_plan(deps, request.name, options, steps, actor);
+    plan.origin = request.origin;
     if !request.dry_run {
         let insert = async {
             let stored = deps.plans.insert(plan.clone()).await?;

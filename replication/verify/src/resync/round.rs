@@ -14,6 +14,7 @@ use proto_messages::{
     meridian::record::v1::{VerificationShard, verification_pass::Kind as PassKind},
     time,
 };
+use proto_replication::LAG_MAX;
 use proto_replication::meridian::replication::v1::{
     ChangeLogPosition, PollShardChangesRequest, ShardChanges, ShardProgress,
 };
@@ -35,8 +36,6 @@ const ENTRIES_PER_ROUND: u32 = 8_000;
 const ENTRIES_PER_SHARD_MIN: u32 = 20;
 /// The logs return no change that is younger than this.
 const LOG_DELAY: Duration = Duration::from_secs(3);
-/// With a longer replication lag, runs that have not arrived make the result stale.
-const LAG_MAX: Duration = Duration::from_secs(10);
 /// How often a cluster that does not report its progress is asked again.
 const REPROBE_EVERY: Duration = Duration::from_secs(30);
 

@@ -4,8 +4,8 @@ use anyhow::bail;
 use futures::future::join_all;
 use proto_failover::meridian::failover::v1::{
     CreatePlanRequest, CreatePlanResponse, ListOperationsRequest, Operation, Plan, PlanAction,
-    PlanOptions, PlanState, PlanStep, PlanStepState, StartOperationRequest, UpdatePlanRequest,
-    WaveSelector,
+    PlanOptions, PlanOrigin, PlanState, PlanStep, PlanStepState, StartOperationRequest,
+    UpdatePlanRequest, WaveSelector,
 };
 use proto_ids::FormatLevel;
 use proto_messages::time;
@@ -22,8 +22,7 @@ use crate::{
     plans::{self, CALL_TIMEOUT},
 };
 
-/// Finds the running or paused plan of an earlier evacuation: it has a generated name and one wave,
-/// and continues after failures.
+/// Finds the running or paused plan of an earlier evacuation.
 pub(super) async fn unfinished(
     server: &Server,
     from: &str,
@@ -36,10 +35,7 @@ pub(super) async fn unfinished(
         listed => listed.map_err(|status| server.failover_error("list the plans", status))?,
     };
     let candidates = listed.iter().filter(|plan| {
-        matches!(plan.state(), PlanState::Running | PlanState::Paused)
-            && plan.name.strip_prefix("plan-") == Some(&plan.id)
-            && plan.counts.is_some_and(|counts| counts.waves == 1)
-            && plan.options.as_ref().is_some_and(|o| o.continue_on_failure)
+        matches!(plan.state(), PlanState::Running | PlanState::Paused) && is_evacuation(plan)
     });
     for candidate in candidates {
         let plan = plans::read(server, &candidate.name).await?;
@@ -49,6 +45,19 @@ pub(super) async fn unfinished(
         }
     }
     Ok(None)
+}
+
+fn is_evacuation(plan: &Plan) -> bool {
+    match plan.origin() {
+        PlanOrigin::Evacuation => true,
+        PlanOrigin::Operator => false,
+        // Release 0.5.0 stores no origin. Its evacuations have this shape.
+        PlanOrigin::Unspecified => {
+            plan.name.strip_prefix("plan-") == Some(&plan.id)
+                && plan.counts.is_some_and(|counts| counts.waves == 1)
+                && plan.options.as_ref().is_some_and(|o| o.continue_on_failure)
+        }
+    }
 }
 
 /// Fails unless the unfinished `plan` moves every `wanted` namespace with the requested options.
@@ -104,6 +113,7 @@ pub(super) async fn create(
             ..Default::default()
         }],
         options: Some(options(args)),
+        origin: PlanOrigin::Evacuation.into(),
         ..Default::default()
     };
     let mut client = server.failover();
