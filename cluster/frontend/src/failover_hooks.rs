@@ -4,12 +4,14 @@ use std::{any::Any, sync::Arc};
 
 use async_trait::async_trait;
 use cluster_audit::Actor;
+use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::TaskQueueFacts;
 use proto_messages::temporal::api::{
     enums::v1::{TaskQueueKind, TaskQueueType},
     workflowservice::v1::{
         PollActivityTaskQueueRequest, PollNexusTaskQueueRequest, PollWorkflowTaskQueueRequest,
+        UpdateNamespaceResponse,
     },
 };
 use tonic::Status;
@@ -28,8 +30,14 @@ pub trait FailoverHooks: Send + Sync {
         target: &str,
     ) -> Result<(), Status>;
 
-    /// An `UpdateNamespace` call made `target` active with `version`.
-    async fn failed_over(&self, actor: &Actor, before: &Namespace, target: &str, version: i64);
+    /// Stores an operation, and then runs `update`, which makes `target` active.
+    async fn fail_over(
+        &self,
+        actor: &Actor,
+        before: &Namespace,
+        target: &str,
+        update: BoxFuture<'_, Result<UpdateNamespaceResponse, Status>>,
+    ) -> Result<UpdateNamespaceResponse, Status>;
 }
 
 /// Returns the queue that `request` polls, unless the queue belongs to a single worker.

@@ -82,13 +82,10 @@ async fn update(
         // A cluster may take over or continue alone from here on, which changes the row.
         checked = Expected::Version(before.notification_version);
     }
-    let response = apply_update(request, host, &caller, checked).await?;
-    if before.is_global && before.failover_version.get() != response.failover_version {
-        host.failover_hooks
-            .failed_over(&actor, &before, &target, response.failover_version)
-            .await;
-    }
-    Ok(response)
+    let update = Box::pin(apply_update(request, host, &caller, checked));
+    host.failover_hooks
+        .fail_over(&actor, &before, &target, update)
+        .await
 }
 
 /// Whether the target must be up and have every write. A cluster may always take a namespace for itself,

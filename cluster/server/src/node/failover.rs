@@ -10,9 +10,11 @@ use cluster_membership::{Membership, Role};
 use cluster_probe::Probe;
 use cluster_rpc::{ReplicationClient, tuned};
 use cluster_runtime::Tasks;
+use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::TaskQueueFacts;
 use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverServiceServer;
+use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceResponse;
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer;
 use replication_failover::{
     ArchivalFailures, CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers,
@@ -186,10 +188,16 @@ impl FailoverHooks for FailoverState {
         service.check_stock_failover(actor, namespace, target).await
     }
 
-    async fn failed_over(&self, actor: &Actor, before: &Namespace, target: &str, version: i64) {
+    async fn fail_over(
+        &self,
+        actor: &Actor,
+        before: &Namespace,
+        target: &str,
+        update: BoxFuture<'_, Result<UpdateNamespaceResponse, Status>>,
+    ) -> Result<UpdateNamespaceResponse, Status> {
         self.operations
-            .record_update(actor, before, target, version)
-            .await;
+            .record_update(actor, before, target, update)
+            .await
     }
 }
 

@@ -12,7 +12,7 @@ use proto_failover::meridian::failover::v1::{
     CopyOperationRequest, LossWindow, Operation, OperationKind, Outcome, StartOperationRequest,
 };
 use proto_ids::{ClusterName, Timestamp};
-use proto_messages::time;
+use proto_messages::{temporal::api::workflowservice::v1::UpdateNamespaceResponse, time};
 use replication_peer::{
     dlq::ReplicationDlq,
     remotes::{self, Remotes},
@@ -23,6 +23,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
+use tonic::Status;
 
 use super::{
     journal::{Conclusion, Journal},
@@ -32,6 +33,7 @@ use crate::{error::FailoverError, ledger::coverage::CoverageStore, peer, waterma
 
 /// How often the record of a running operation is stored. This also shows that it still runs.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(1);
 const LONG_POLL: Duration = Duration::from_secs(5);
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 const COPY_RETRY: retry::Policy = retry::Policy {
@@ -75,14 +77,15 @@ impl OperationLog {
         }
     }
 
-    /// Records that an `UpdateNamespace` call made `target` active with `version`.
+    /// Runs an `UpdateNamespace` call that names `target` as the active cluster, and records it if
+    /// it is a failover.
     pub async fn record_update(
         &self,
         actor: &Actor,
         before: &Namespace,
         target: &str,
-        version: i64,
-    ) {
+        update: impl Future<Output = Result<UpdateNamespaceResponse, Status>>,
+    ) -> Result<UpdateNamespaceResponse, Status> {
         let request = StartOperationRequest {
             namespace: before.name.to_string(),
             target_cluster: target.to_owned(),
@@ -91,15 +94,55 @@ impl OperationLog {
             ..Default::default()
         };
         let journal = self.journal(actor, before, request);
-        journal.changed_active(target, version);
-        let conclusion = match self.remotes.clusters().current_name().as_str() == target {
-            true => Conclusion(Outcome::Done, String::new()),
-            false => Conclusion(
-                Outcome::Open,
-                format!("UpdateNamespace does not wait for {target} to confirm the change"),
-            ),
-        };
-        self.finish(&journal, &before.clusters, conclusion).await;
+        // Tools that reconcile a namespace name its active cluster in every call.
+        let is_failover = before.is_global
+            && before.lives_in(&target.into())
+            && (before.active_cluster.as_str() != target || before.is_held_since_restore());
+        if is_failover {
+            self.begin(&journal).await;
+        }
+        let result = update.await;
+        match result.as_ref().map(|response| response.failover_version) {
+            Ok(version) if before.is_global && version != before.failover_version.get() => {
+                journal.changed_active(target, version);
+                let conclusion = if self.remotes.clusters().current_name().as_str() == target {
+                    Conclusion(Outcome::Done, String::new())
+                } else {
+                    let detail =
+                        format!("UpdateNamespace does not wait for {target} to confirm the change");
+                    Conclusion(Outcome::Open, detail)
+                };
+                self.finish(&journal, &before.clusters, conclusion).await;
+            }
+            _ if !is_failover => {}
+            // The write may have committed.
+            Err(error) if is_passing(error) => {
+                let conclusion = Conclusion(Outcome::Interrupted, error.message().to_owned());
+                self.save(&journal.finished(conclusion)).await;
+            }
+            _ => self.discard(&journal).await,
+        }
+        result
+    }
+
+    /// Stores an operation before it changes anything. The move continues if that fails or hangs,
+    /// because it may be ending an outage.
+    pub(crate) async fn begin(&self, journal: &Journal) {
+        let operation = journal.snapshot();
+        // An insert that arrives late does not overwrite the final record.
+        let inserted = timeout(BEGIN_TIMEOUT, self.store.insert(&operation)).await;
+        if !matches!(inserted, Ok(Ok(_))) {
+            tracing::warn!(
+                operation = operation.id,
+                "cannot store the failover operation"
+            );
+        }
+    }
+
+    /// Deletes an operation that has changed nothing, and whose id no caller has received.
+    pub(crate) async fn discard(&self, journal: &Journal) {
+        // After a failure, the record remains and is reported as interrupted.
+        let _ = self.store.delete(&journal.snapshot()).await;
     }
 
     /// Records a move that was refused before an operation began. `dry_run` has the checks.

@@ -168,8 +168,12 @@ async fn record(
         matches!(operation.outcome(), Outcome::Running | Outcome::Interrupted)
             && operation.source_version == ended.get()
             && (operation.request.iter()).any(|r| {
-                matches!(r.kind(), OperationKind::Forced | OperationKind::Automatic)
-                    && r.target_cluster == here.as_str()
+                matches!(
+                    r.kind(),
+                    OperationKind::Forced
+                        | OperationKind::Automatic
+                        | OperationKind::NamespaceUpdate
+                ) && r.target_cluster == here.as_str()
             })
     };
     let started = recent.into_iter().find(is_cause);
