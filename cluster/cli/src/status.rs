@@ -241,6 +241,9 @@ impl Status {
         unreachable.map(|peer| peer.cluster.as_str())
     }
 
+    /// The verdict decides about outages only. Its checks of the data use stored results, which are
+    /// older than this command's comparison, and a server before 0.5.0 has no verdict.
+    ///
     /// A verification that is pending, stale or unknown is no failure: it found no difference.
     fn is_healthy(&self) -> bool {
         let mut compared = self.namespaces.iter();

@@ -4,7 +4,9 @@ use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, time::Duratio
 
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args};
-use proto_failover::meridian::failover::v1::{CreatePlanRequest, PlanProblem, WaveSelector};
+use proto_failover::meridian::failover::v1::{
+    CreatePlanRequest, PlanOrigin, PlanProblem, WaveSelector,
+};
 use proto_messages::time;
 
 use super::{CALL_TIMEOUT, file::PlanFile, forecast::Forecast, report::PlanRecord, selection};
@@ -125,6 +127,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<ExitCode> {
 
 impl CreateArgs {
     fn apply(&self, request: &mut CreatePlanRequest) -> anyhow::Result<()> {
+        request.set_origin(PlanOrigin::Operator);
         for (flag, field) in [
             (&self.name, &mut request.name),
             (&self.to, &mut request.target_cluster),

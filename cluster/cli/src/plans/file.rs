@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, num::NonZeroU32, path::Path};
 
 use anyhow::{Context, anyhow};
 use proto_failover::meridian::failover::v1::{
-    CreatePlanRequest, PlanOptions, PlanOrigin, PlanProblem, WaveSelector,
+    CreatePlanRequest, PlanOptions, PlanProblem, WaveSelector,
 };
 use proto_messages::time;
 use serde::Deserialize;
@@ -96,7 +96,6 @@ impl PlanFile {
             size: wave.size.map_or(0, NonZeroU32::get),
         };
         let request = CreatePlanRequest {
-            origin: PlanOrigin::Operator.into(),
             name: document.name,
             target_cluster: document.to,
             source_cluster: document.from,
@@ -117,7 +116,7 @@ impl PlanFile {
                 accept_partial: document.accept_partial,
                 accept_unknown: document.accept_unknown,
             }),
-            dry_run: false,
+            ..Default::default()
         };
         Ok(Self {
             request,
