@@ -4,15 +4,13 @@
 
 mod controller;
 pub(crate) mod deps;
-mod detector;
 mod explain;
 mod heartbeat;
-mod member;
+pub(crate) mod member;
 mod metrics;
 mod runner;
 pub(crate) mod standby;
 pub(crate) mod status;
-mod steps;
 
 use std::sync::Arc;
 

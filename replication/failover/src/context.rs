@@ -20,10 +20,11 @@ use crate::{
     automatic::deps::AutomaticDeps,
     error::FailoverError,
     extension::{Extension, ExtensionDeps},
+    local::LocalCluster,
+    monitor::Monitor,
     peer,
     plan::store::PlanStore,
     preflight::polled_queues::PolledQueues,
-    switchover::Switchovers,
     watermark::WatermarkStore,
 };
 
@@ -86,8 +87,8 @@ impl FailoverDeps {
         &self.extension.0
     }
 
-    pub(crate) fn cluster(&self) -> &Switchovers {
-        &self.services().switchovers
+    pub(crate) fn cluster(&self) -> &LocalCluster {
+        &self.services().cluster
     }
 
     /// Returns the part that automatic failover needs.
@@ -180,6 +181,21 @@ impl MoveContext {
 
     pub fn remotes(&self) -> &Remotes {
         &self.deps.cluster().remotes
+    }
+
+    pub fn monitor(&self) -> &Monitor {
+        &self.deps.cluster().monitor
+    }
+
+    /// See [`Monitor::unless_stalled`].
+    pub async fn unless_stalled<T>(
+        &self,
+        clusters: &[&ClusterName],
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        self.monitor()
+            .unless_stalled(clusters, &self.namespace, call)
+            .await
     }
 
     pub fn actor(&self) -> Actor {

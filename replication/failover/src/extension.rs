@@ -36,7 +36,7 @@ use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
-use crate::{operation::log::OperationLog, switchover::Switchovers};
+use crate::{local::LocalCluster, operation::log::OperationLog};
 
 mod access;
 mod changed_namespaces;
@@ -60,8 +60,8 @@ const BEHIND: usize = 16;
 /// The dependencies of the service.
 #[derive(Clone)]
 pub struct ExtensionDeps {
-    /// Planned failovers; its parts serve the rest, too.
-    pub switchovers: Switchovers,
+    /// This cluster's namespaces and shards, and its connections.
+    pub cluster: LocalCluster,
     /// The records of switchovers and forced failovers.
     pub operations: OperationLog,
     /// The rows that this cluster could not send.
@@ -101,14 +101,14 @@ impl Extension {
         namespace: Option<Arc<Namespace>>,
     ) -> Option<ClusterName> {
         let namespace = namespace?;
-        let here = self.0.switchovers.clusters.current_name();
+        let here = self.0.cluster.clusters.current_name();
         let passed_on = request.metadata().contains_key(PASSED_ON);
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
     pub(crate) fn is_from_other_cluster<T>(&self, request: &Request<T>) -> bool {
         let peer = request.extensions().get::<AuthenticatedPeer>();
-        let clusters = &self.0.switchovers.clusters;
+        let clusters = &self.0.cluster.clusters;
         let other = peer.and_then(|peer| clusters.other_named(|name| peer.speaks_for(name)));
         other.is_some()
     }
@@ -122,7 +122,7 @@ impl Extension {
 
     /// What is to be said of clusters that run on an old copy of their store.
     async fn old_copies(&self) -> Vec<String> {
-        let remotes = &self.0.switchovers.remotes;
+        let remotes = &self.0.cluster.remotes;
         let others = remotes.clusters().remotes();
         let glances = others.iter().map(|c| tally::glance(remotes, &c.name));
         let found = futures::future::join_all(glances).await;
@@ -131,7 +131,7 @@ impl Extension {
 
     /// The namespace as it is now, for the audit log.
     async fn brief(&self, name: &NamespaceName) -> String {
-        let now = self.0.switchovers.manager.get(name).await;
+        let now = self.0.cluster.manager.get(name).await;
         now.map_or_else(|_| String::new(), |namespace| namespace.brief())
     }
 
@@ -145,7 +145,7 @@ impl Extension {
         &self,
         cluster: &ClusterName,
     ) -> Result<ReplicationExtensionServiceClient, Status> {
-        let remotes = &self.0.switchovers.remotes;
+        let remotes = &self.0.cluster.remotes;
         let channel = remotes.channel_to(cluster)?;
         let client = ReplicationExtensionServiceClient::new(channel).peer(&remotes.label(cluster));
         Ok(client.max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX))
@@ -157,7 +157,7 @@ impl Extension {
         cluster: &ClusterName,
         stream: Streaming<T>,
     ) -> BoxStream<T> {
-        let peer = self.0.switchovers.remotes.label(cluster);
+        let peer = self.0.cluster.remotes.label(cluster);
         Box::pin(futures::TryStreamExt::map_err(
             stream,
             move |error: Status| status::name_peer(error, &peer),
@@ -215,7 +215,7 @@ impl ReplicationExtensionService for Extension {
         }
         let request = request.into_inner();
         let (send, receive) = mpsc::channel(BEHIND);
-        let shards = self.0.switchovers.shards.clone();
+        let shards = self.0.cluster.shards.clone();
         self.0
             .tasks
             .spawn(TaskKind::Stream, "unreplicated-tail", async move {
@@ -254,7 +254,7 @@ impl ReplicationExtensionService for Extension {
         self.of_id(&request, &request.get_ref().namespace_id)
             .await?;
         let request = request.into_inner();
-        let shards = &self.0.switchovers.shards;
+        let shards = &self.0.cluster.shards;
         let mut by_shard: std::collections::BTreeMap<ShardId, Vec<_>> = Default::default();
         for execution in request.executions {
             let shard = shards.shard_of(&request.namespace_id, &execution.workflow_id);
@@ -282,7 +282,7 @@ impl ReplicationExtensionService for Extension {
         let namespace = self
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
-        let here = self.0.switchovers.clusters.current_name();
+        let here = self.0.cluster.clusters.current_name();
         let Some(namespace) = namespace.filter(|n| n.lives_in(&here)) else {
             return Err(self.namespace_missing(&request));
         };
@@ -291,13 +291,13 @@ impl ReplicationExtensionService for Extension {
             self.mark_complete(&request, &namespace).await?;
         } else if !filled_by.is_empty() {
             check_speaks_for(request.extensions(), filled_by.as_str())?;
-            let manager = &self.0.switchovers.manager;
+            let manager = &self.0.cluster.manager;
             let noted = manager.note_filled(&namespace.id, &filled_by).await;
             noted.map_err(|refusal| status::unavailable(refusal.to_string()))?;
         }
-        let (shards, dlq) = (&self.0.switchovers.shards, &self.0.dead_letters);
+        let (shards, dlq) = (&self.0.cluster.shards, &self.0.dead_letters);
         let state = self.verification_state(&request, &namespace).await?;
-        let clusters = &self.0.switchovers.clusters;
+        let clusters = &self.0.cluster.clusters;
         let answer = lacking(shards, clusters, dlq, &namespace, request.into_inner()).await?;
         Ok(Response::new(CompareRunsResponse {
             shards: state.shards,
@@ -377,7 +377,7 @@ impl ReplicationExtensionService for Extension {
             }
             false => None,
         };
-        let (audit, deps) = (self.0.audit.clone(), self.0.switchovers.clone());
+        let (audit, deps) = (self.0.audit.clone(), self.0.cluster.clone());
         let work = async move {
             let to = ClusterName::new(&request.to_cluster);
             let check = Check::new(deps.shards, deps.remotes, &namespace, to, &deps.env.random);
@@ -399,7 +399,7 @@ impl ReplicationExtensionService for Extension {
         let namespace = self.named(&request, &request.get_ref().namespace).await?;
         let request = request.into_inner();
         let cluster = ClusterName::new(&request.cluster);
-        let deps = &self.0.switchovers;
+        let deps = &self.0.cluster;
         let describe = DescribeNamespaceRequest {
             namespace: request.namespace.clone(),
             ..Default::default()
@@ -452,7 +452,7 @@ impl ReplicationExtensionService for Extension {
         request: Request<TallyRequest>,
     ) -> Result<Response<TallyResponse>, Status> {
         check_speaks_for(request.extensions(), &request.get_ref().cluster_name)?;
-        let answer = tally::answer(&self.0.switchovers.remotes, request.into_inner());
+        let answer = tally::answer(&self.0.cluster.remotes, request.into_inner());
         answer.await.map(Response::new)
     }
 

@@ -3,9 +3,9 @@
 //! - [`Failovers`] is the gRPC service for preflight checks, readiness, and for stored operations: switchovers
 //!   and forced failovers. It also serves the ledger of the writes that those left behind, and
 //!   runs plans, which move many namespaces.
-//! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
-//!   target has every run, and makes the target active.
-//! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
+//! - The module `machine` carries out every move, in the order that [`replication_failover_rules`] gives.
+//! - [`Monitor`] observes whether each cluster is up.
+//! - [`Extension`] is the gRPC service for replication status, comparisons and handovers.
 //! - A job advances synchronous namespaces to their guarantee, which preflight reports.
 //! - Another job fails such namespaces over automatically, with a witness.
 //! - [`watermark`] stores how far a standby is, for the time when the active cluster is down.
@@ -21,24 +21,26 @@ mod durability;
 mod error;
 mod extension;
 mod ledger;
+mod local;
+mod machine;
+mod monitor;
 mod operation;
 mod peer;
-mod peer_serving;
 mod plan;
 mod preflight;
 mod readiness;
 mod records;
 mod retention;
 mod service;
-mod serving;
 mod settings;
-mod switchover;
 pub mod watermark;
 pub mod webhook;
 
 pub use context::{ArchivalFailures, FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
 pub use ledger::coverage::CoverageStore;
+pub use local::LocalCluster;
+pub use monitor::Monitor;
 pub use operation::log::OperationLog;
 pub use plan::store::PlanStore;
 pub use preflight::{
@@ -46,4 +48,3 @@ pub use preflight::{
 };
 pub use service::Failovers;
 pub use settings::SETTINGS;
-pub use switchover::Switchovers;

@@ -4,11 +4,10 @@
 //! operation's record. The record describes the move but never decides it: the namespace row does.
 //! So nothing resumes an operation whose coordinator died.
 
+pub(crate) mod conclusion;
 pub(crate) mod coordinator;
-mod forced;
 pub(crate) mod journal;
 pub(crate) mod log;
-mod loss_limits;
-mod planned;
+pub(crate) mod loss_limits;
 pub(crate) mod store;
 pub(crate) mod unrecorded;

@@ -7,7 +7,6 @@
 
 pub(crate) mod control;
 pub(crate) mod coordinator;
-mod probes;
 mod schedule;
 mod selection;
 mod step;

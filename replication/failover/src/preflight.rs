@@ -14,5 +14,6 @@ pub(crate) mod loss;
 pub(crate) mod names;
 pub(crate) mod polled_queues;
 pub(crate) mod stock_failover;
+pub(crate) mod switchover;
 pub(crate) mod verdict;
 pub(crate) mod worker_versions;

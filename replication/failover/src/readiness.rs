@@ -18,11 +18,12 @@ use tonic::Status;
 
 use crate::{
     context::FailoverDeps,
+    monitor::Reached,
     peer,
     preflight::{
         checks,
-        evidence::{Evidence, Probe, Side, StoredResults, Streams},
-        gather::{self, CALL_TIMEOUT},
+        evidence::{Evidence, Side, StoredResults, Streams},
+        gather::CALL_TIMEOUT,
     },
 };
 
@@ -32,7 +33,7 @@ pub(crate) mod survey;
 /// One cluster's response.
 struct Surveyed {
     name: ClusterName,
-    probe: Result<Probe, Status>,
+    probe: Result<Reached, Status>,
     /// By namespace id.
     namespaces: Result<BTreeMap<String, NamespaceSurvey>, Status>,
     /// When the call began and ended, in milliseconds.
@@ -78,7 +79,7 @@ pub(crate) async fn assess(
 }
 
 async fn call(deps: &FailoverDeps, cluster: &ClusterName, namespace_id: &str) -> Surveyed {
-    let probe = gather::reach(deps, cluster).await;
+    let probe = deps.cluster().monitor.reach(cluster).await;
     let before = deps.now().millis();
     let survey = async {
         let release = &probe.as_ref().map_err(Status::clone)?.release;

@@ -53,6 +53,7 @@ impl Failovers {
         let deps = Arc::new(deps);
         let services = deps.services();
         let cluster = deps.cluster();
+        cluster.monitor.start_polling(jobs);
         let unrecorded = UnrecordedDeps {
             operations: services.operations.clone(),
             watermarks: deps.watermarks.clone(),

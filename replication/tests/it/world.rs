@@ -25,6 +25,7 @@ use cluster_core::{
 use cluster_history::HostAdmin;
 use cluster_jobs::{Election, Jobs};
 use cluster_membership::{Member, Membership, Role, Roster};
+use cluster_probe::{HostResponse, Probe};
 use cluster_rpc::{
     ChannelOptions, Channels, ReplicationClient, Security,
     serve::{Listener, ServeOptions},
@@ -33,6 +34,7 @@ use cluster_runtime::{Clock, Metrics, Random, Settings, SharedClock, Tasks};
 use cluster_shard::{
     CurrentChange, CurrentRecord, ReadError, Shard, Shards, ShardsDeps, ShardsOptions, TaskDlq, Txn,
 };
+use futures::future::BoxFuture;
 use namespaces::{ClusterInfo, Clusters, Manager, ManagerOptions, Namespace, Registry};
 use prost::Message;
 use proto_ids::{NamespaceId, RunId, RunKey};
@@ -57,7 +59,7 @@ use replication::{
     sender::HeldTasks,
     service::{HostDeps, ReplicationHost},
 };
-use replication_failover::{Extension, ExtensionDeps, OperationLog, Switchovers};
+use replication_failover::{Extension, ExtensionDeps, LocalCluster, Monitor, OperationLog};
 use replication_peer::{
     dlq::ReplicationDlq, ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies,
 };
@@ -132,6 +134,19 @@ fn info(name: &str, number: i64, shard_count: i32, address: String) -> ClusterIn
         cluster_id: format!("store-of-{name}"),
         format_level: Some(proto_ids::FormatLevel::LATEST),
         ..Default::default()
+    }
+}
+
+/// These clusters run no service that responds to the probe, and no test reads its report.
+struct Unprobed;
+
+impl cluster_probe::Targets for Unprobed {
+    fn ask(&self, _: Role, _: Arc<Member>) -> BoxFuture<'_, Result<HostResponse, String>> {
+        Box::pin(std::future::pending())
+    }
+
+    fn read_visibility(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(std::future::pending())
     }
 }
 
@@ -268,7 +283,14 @@ async fn cluster(
         ),
         replaced: replaced.clone(),
         roster: Roster::new(membership.clone(), env.release.clone(), None),
-        switchovers: Switchovers {
+        cluster: LocalCluster {
+            monitor: Monitor::new(
+                remotes.clone(),
+                Probe::start(membership.clone(), Unprobed, &Metrics::default(), &tasks),
+                env.release.clone(),
+                settings.clone(),
+                tasks.clone(),
+            ),
             verifications: verifications.clone(),
             settings: settings.clone(),
             manager: manager.clone(),

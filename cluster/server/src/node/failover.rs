@@ -18,7 +18,7 @@ use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceResponse;
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer;
 use replication_failover::{
     ArchivalFailures, CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers,
-    OperationLog, PlanStore, PolledQueues, Switchovers,
+    LocalCluster, Monitor, OperationLog, PlanStore, PolledQueues,
     watermark::{WatermarkPoller, WatermarkStore},
     webhook::Webhook,
     worker_versions_check,
@@ -82,15 +82,7 @@ impl FailoverState {
             operations: self.operations.clone(),
             replaced: ReplacedCopies::new(context.store.record.clone()),
             roster: context.roster(membership),
-            switchovers: Switchovers {
-                verifications: VerificationStore::new(context.store.queue.clone()),
-                settings: context.settings.clone(),
-                manager: context.manager.clone(),
-                clusters: context.clusters.clone(),
-                shards: shards.clone(),
-                remotes: context.remotes(),
-                env: context.env.clone(),
-            },
+            cluster: self.local_cluster(context, shards, tasks),
             dead_letters: ReplicationDlq::new(
                 context.store.queue.clone(),
                 context.clusters.current_name(),
@@ -138,6 +130,30 @@ impl FailoverState {
         mount.add_service(ByMethod::new(|limit| {
             tuned!(FailoverServiceServer::from_arc(service.clone()), limit)
         }));
+    }
+
+    fn local_cluster(
+        &self,
+        context: &NodeContext,
+        shards: &ReplicationClient,
+        tasks: &Tasks,
+    ) -> LocalCluster {
+        LocalCluster {
+            verifications: VerificationStore::new(context.store.queue.clone()),
+            settings: context.settings.clone(),
+            manager: context.manager.clone(),
+            clusters: context.clusters.clone(),
+            shards: shards.clone(),
+            remotes: context.remotes(),
+            monitor: Monitor::new(
+                context.remotes(),
+                self.probe.clone(),
+                context.env.release.clone(),
+                context.settings.clone(),
+                tasks.clone(),
+            ),
+            env: context.env.clone(),
+        }
     }
 
     fn deps(

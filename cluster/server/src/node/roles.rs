@@ -478,8 +478,6 @@ fn frontend(
         AuditServiceServer::from_arc(frontend.audit_service()),
         PUBLIC_MESSAGE_BYTES_MAX
     ));
-    let jobs = context.jobs(membership, Role::Frontend, tasks);
-    replication_peer::releases::start(context.remotes(), &jobs);
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);
     running.routes.insert(Role::Frontend, mount);
 }

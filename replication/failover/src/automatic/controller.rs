@@ -11,33 +11,36 @@ use cluster_jobs::{Job, Jobs, Next, Run, changed};
 use cluster_runtime::Metrics;
 use futures::{StreamExt, future::join_all, stream};
 use prometheus::IntGauge;
-use proto_failover::meridian::failover::v1::ServingReport;
 use proto_ids::{
     ClusterName, NamespaceId,
     mutant::{self, Mutant},
 };
 use replication_witness::Read;
-use replication_witness_rules::{Contact, Health, PeerCondition, Register, Step, decide};
+use replication_witness_rules::{Contact, PeerCondition, Register, Step, decide};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
 use super::{
     deps::{AutomaticDeps, RING_KEY},
-    detector::{Detector, Liveness},
     heartbeat::{self, Reading, ReadingError},
     member::Member,
     runner::Runner,
-    steps,
 };
 use crate::{
-    peer_serving::{self, Work},
+    machine::{
+        arming::{self, Registers},
+        decision::Decision,
+    },
+    monitor::{
+        health,
+        state::{Liveness, Patience},
+    },
     settings::FAILURE_TIMEOUT,
 };
 
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Limits each part of a round, so that neither a database nor many writes stop the heartbeat.
 const PART_TIMEOUT: Duration = Duration::from_secs(2);
 const ARM_BACKOFF: Duration = Duration::from_secs(1);
@@ -49,7 +52,8 @@ struct Controller {
     deps: Arc<AutomaticDeps>,
     namespace_changes: watch::Receiver<u64>,
     witness_unavailable: IntGauge,
-    detectors: BTreeMap<ClusterName, Detector>,
+    /// The clusters that the last round observed.
+    peers: BTreeSet<ClusterName>,
     /// Separate, so that a comparison that hangs does not delay a decision.
     arming: Runner,
     storing: Runner,
@@ -80,7 +84,7 @@ pub(super) fn start(deps: Arc<AutomaticDeps>, metrics: &Metrics, jobs: &Jobs) {
         deps: deps.clone(),
         namespace_changes: deps.registry.watch(),
         witness_unavailable: witness_unavailable.clone(),
-        detectors: BTreeMap::new(),
+        peers: BTreeSet::new(),
         arming: Runner::new(&tasks, CONCURRENT_ARMS),
         storing: Runner::new(&tasks, CONCURRENT_STORES),
         observed: BTreeSet::new(),
@@ -123,16 +127,30 @@ impl Job for Controller {
 impl Controller {
     /// Drops the observations, which are valid only while the rounds continue.
     fn reset(&mut self) {
-        self.detectors.clear();
+        self.set_peers(BTreeSet::new());
         self.contact = None;
         self.last_round = Round::Completed;
         self.witness_unavailable.set(0);
     }
 
+    fn set_peers(&mut self, peers: BTreeSet<ClusterName>) {
+        for unobserved in self.peers.difference(&peers) {
+            self.deps
+                .cluster
+                .monitor
+                .forget(unobserved, &self.patience());
+        }
+        self.peers = peers;
+    }
+
+    fn patience(&self) -> Patience {
+        Patience::automatic(self.deps.cluster.settings.get(&FAILURE_TIMEOUT))
+    }
+
     fn release_finished_steps(&mut self, run: &Run) {
         for runner in [&mut self.arming, &mut self.storing] {
             for (id, error) in runner.release_finished() {
-                run.failed(format!("namespace {id}: {error}"));
+                run.failed(format!("namespace {id}: {}", error.detail));
             }
             if !runner.is_idle() {
                 run.skipped();
@@ -164,14 +182,20 @@ impl Controller {
         Ok(round)
     }
 
-    /// Calls the peers and the witness concurrently, and updates the detectors.
+    /// Calls the peers and the witness concurrently, and updates the monitor.
     async fn observe(&mut self, members: &[Member]) -> Result<Reading, ReadingError> {
+        self.set_peers(members.iter().map(|member| member.peer.clone()).collect());
         let deps = &*self.deps;
+        let monitor = &deps.cluster.monitor;
         let last_round = self.last_round;
         let peers = BTreeMap::from_iter(members.iter().map(|member| (&member.peer, member)));
         let mut calls = Vec::new();
         if last_round != Round::WroteRegister {
-            calls.extend(peers.values().map(|member| call_peer(deps, member)));
+            calls.extend(
+                peers
+                    .values()
+                    .map(|member| monitor.observe_services(&member.peer, &member.namespace)),
+            );
         }
         let ping = async {
             if last_round != Round::WitnessFailed {
@@ -179,23 +203,15 @@ impl Controller {
             }
             Some((deps.witness.ping().await.ok()?, deps.now_seconds()))
         };
-        let (responses, reading, ping) =
+        let (_, reading, ping) =
             tokio::join!(join_all(calls), read_and_beat(deps, self.contact), ping);
 
         if let Some((witness, time)) = ping {
             self.contact = Some(Contact::extended(self.contact, witness, time));
         }
-        let now = Instant::now();
-        let mut responses = responses.into_iter();
-        self.detectors.retain(|name, _| peers.contains_key(name));
-        for (peer, member) in peers {
-            let detector = self.detectors.entry(peer.clone());
-            let detector = detector.or_insert_with(|| Detector::new(now));
-            if let Some(response) = responses.next() {
-                detector.observe_call(response, now);
-            }
-            if let Ok(reading) = &reading {
-                detector.observe_heartbeat(reading.peer_heartbeat(member), now);
+        if let Ok(reading) = &reading {
+            for (peer, member) in peers {
+                monitor.observe_heartbeat(peer, reading.peer_heartbeat(member));
             }
         }
         reading
@@ -219,12 +235,22 @@ impl Controller {
             let evidence = witnessed.evidence(member.fitness(&serving), condition);
             match decide(&member.row(), &evidence) {
                 Step::Rest | Step::Wait(_) => {}
-                Step::Arm { claim, armed } => self.arm(member, witnessed.register, claim, armed),
+                Step::Arm { claim, armed } => {
+                    let current = witnessed.register;
+                    self.arm(
+                        member,
+                        Registers {
+                            current,
+                            claim,
+                            armed,
+                        },
+                    );
+                }
                 Step::Write(register) => writes.push((witnessed.register, register)),
                 Step::StoreAlone | Step::StoreTakeover => self.store(member, reason()),
                 Step::Observe => {
                     if !was_observed.contains(id) {
-                        steps::observe(&self.deps, member, &reason());
+                        Decision::new(&self.deps, member, &reason()).observe();
                     }
                     self.observed.insert(id.clone());
                 }
@@ -236,12 +262,11 @@ impl Controller {
     /// Returns the condition of the namespace's peer, with the evidence if it has failed.
     fn peer_condition(&self, member: &Member) -> (PeerCondition, Option<String>) {
         let peer = &member.peer;
-        let limit = self.deps.cluster.settings.get(&FAILURE_TIMEOUT);
         let overdue = self
             .deps
             .probe
             .unconfirmed_for(member.namespace.id.as_str());
-        match self.detectors[peer].liveness(limit, Instant::now()) {
+        match self.deps.cluster.monitor.liveness(peer, &self.patience()) {
             Liveness::Down(evidence) => (
                 PeerCondition::Down,
                 Some(format!("{peer} is down: {evidence}")),
@@ -250,17 +275,17 @@ impl Controller {
                 PeerCondition::NotConfirming,
                 Some(format!("{peer} does not confirm writes")),
             ),
-            Liveness::Up => (PeerCondition::Up, None),
+            Liveness::Up | Liveness::Suspect => (PeerCondition::Up, None),
             Liveness::Unknown => (PeerCondition::Unobserved, None),
         }
     }
 
-    fn arm(&mut self, member: &Member, read: Read<Register>, claim: Register, armed: Register) {
+    fn arm(&mut self, member: &Member, registers: Registers) {
         let id = &member.namespace.id;
         let deps = self.deps.clone();
-        let member = member.clone();
+        let namespace = member.namespace.clone();
         let step = async move {
-            let result = steps::arm(&deps, &member, read, claim, armed).await;
+            let result = arming::run(&deps.cluster, &deps.witness, namespace, registers).await;
             if result.is_err() {
                 sleep(ARM_BACKOFF).await;
             }
@@ -273,7 +298,7 @@ impl Controller {
         let id = &member.namespace.id;
         let deps = self.deps.clone();
         let member = member.clone();
-        let step = async move { steps::store(&deps, &member, evidence).await };
+        let step = async move { Decision::new(&deps, &member, &evidence).store().await };
         self.storing.start(id, Box::pin(step));
     }
 
@@ -322,20 +347,4 @@ async fn read_and_beat(
         Ok(reading)
     });
     both.await.unwrap_or(Err(ReadingError::TimedOut))
-}
-
-/// Returns `None` if the call fails.
-async fn call_peer(deps: &AutomaticDeps, member: &Member) -> Option<Health> {
-    let remotes = &deps.cluster.remotes;
-    let call = peer_serving::report(remotes, &member.peer, &member.namespace, Work::Recent);
-    let report = timeout(PEER_TIMEOUT, call).await.ok()?.ok()?;
-    // An older peer has no report, so its response is all the evidence there is.
-    Some(report.as_ref().map_or(Health::Serving, health))
-}
-
-fn health(report: &ServingReport) -> Health {
-    match cluster_probe::outage(report) {
-        Some(service) => Health::Outage(service.cause.clone()),
-        None => Health::Serving,
-    }
 }

@@ -9,7 +9,7 @@ use replication_witness::Witness;
 use schema_store::record::RecordStore;
 
 use super::member::Member;
-use crate::{operation::log::OperationLog, switchover::Switchovers};
+use crate::{local::LocalCluster, operation::log::OperationLog};
 
 /// Elects the frontend that runs both jobs.
 pub(super) const RING_KEY: &str = "automatic-failover";
@@ -17,7 +17,7 @@ pub(super) const RING_KEY: &str = "automatic-failover";
 /// The dependencies of automatic failover.
 pub(crate) struct AutomaticDeps {
     /// Changes namespaces, compares runs and calls the peer.
-    pub cluster: Switchovers,
+    pub cluster: LocalCluster,
     pub registry: Registry,
     pub probe: Probe,
     pub witness: Witness,

@@ -11,7 +11,7 @@ use crate::durability;
 
 /// A namespace whose synchronous pair includes this cluster, at one time.
 #[derive(Clone)]
-pub(super) struct Member {
+pub(crate) struct Member {
     pub namespace: Arc<Namespace>,
     pub policy: Policy,
     pub here: ClusterName,

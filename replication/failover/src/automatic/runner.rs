@@ -10,12 +10,12 @@ use tokio::sync::{
     oneshot::{self, error::TryRecvError},
 };
 
-use super::steps::StepError;
+use crate::operation::conclusion::Conclusion;
 
 /// A namespace stays busy after its step has ended, until [`Self::release_finished`] is called.
 pub(super) struct Runner {
     tasks: Tasks,
-    busy: BTreeMap<NamespaceId, oneshot::Receiver<Result<(), StepError>>>,
+    busy: BTreeMap<NamespaceId, oneshot::Receiver<Result<(), Conclusion>>>,
     turns: Arc<Semaphore>,
 }
 
@@ -29,7 +29,7 @@ impl Runner {
     }
 
     /// Starts the step, unless the namespace is busy.
-    pub fn start(&mut self, id: &NamespaceId, step: BoxFuture<'static, Result<(), StepError>>) {
+    pub fn start(&mut self, id: &NamespaceId, step: BoxFuture<'static, Result<(), Conclusion>>) {
         if self.busy.contains_key(id) {
             return;
         }
@@ -44,7 +44,7 @@ impl Runner {
     }
 
     /// Frees the namespaces whose steps have ended, and returns their errors.
-    pub fn release_finished(&mut self) -> Vec<(NamespaceId, StepError)> {
+    pub fn release_finished(&mut self) -> Vec<(NamespaceId, Conclusion)> {
         let mut errors = Vec::new();
         self.busy.retain(|id, result| match result.try_recv() {
             Err(TryRecvError::Empty) => true,

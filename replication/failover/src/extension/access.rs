@@ -20,7 +20,7 @@ impl Extension {
         let (Some(peer), Some(namespace)) = (peer, namespace) else {
             return Ok(());
         };
-        let clusters = &self.0.switchovers.clusters;
+        let clusters = &self.0.cluster.clusters;
         match clusters.stranger_to(namespace, |c| peer.speaks_for(c)) {
             Some(stranger) => Err(not_shared(stranger.as_str(), namespace.name.as_str())),
             None => Ok(()),

@@ -27,7 +27,7 @@ impl Extension {
             let text = format!("namespace {name} is not replicated to cluster {from}");
             return Err(status::invalid_argument(text));
         }
-        let here = self.0.switchovers.clusters.current_name();
+        let here = self.0.cluster.clusters.current_name();
         if from == here || !namespace.is_global {
             return Ok(None);
         }

@@ -83,7 +83,7 @@ impl Extension {
     async fn local_pass(&self, namespace: &Arc<Namespace>, cluster: &ClusterName, sender: &Sender) {
         let result = self.follow_pass(namespace, cluster, sender).await;
         let result = result.unwrap_or_else(|status| {
-            let here = self.0.switchovers.clusters.current_name();
+            let here = self.0.cluster.clusters.current_name();
             unknown(namespace, &here, cluster, status.message().to_owned())
         });
         // Ignore the send error: the caller has disconnected.
@@ -96,7 +96,7 @@ impl Extension {
         cluster: &ClusterName,
         sender: &Sender,
     ) -> Result<Verification, Status> {
-        let deps = &self.0.switchovers;
+        let deps = &self.0.cluster;
         let (store, here) = (&deps.verifications, deps.clusters.current_name());
         if deps.clusters.get(cluster).is_none() {
             return Err(Status::not_found(format!(

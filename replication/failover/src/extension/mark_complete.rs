@@ -20,12 +20,12 @@ impl Extension {
         let Some(awaited) = &namespace.lacks_past_of else {
             return Ok(());
         };
-        let switchovers = &self.0.switchovers;
-        let source = match namespace.is_active_in(&switchovers.clusters.current_name()) {
+        let local = &self.0.cluster;
+        let source = match namespace.is_active_in(&local.clusters.current_name()) {
             true => awaited,
             false => &namespace.active_cluster,
         };
-        let known = switchovers.clusters.get(source);
+        let known = local.clusters.get(source);
         if known.is_some_and(|cluster| cluster.release.is_some()) {
             return Err(status::failed_precondition(format!(
                 "namespace {} is filled by the Meridian cluster {source}, which clears the partial \
@@ -42,10 +42,7 @@ impl Extension {
             before: "partial".to_owned(),
         };
         let begun = self.begin(&actor, action).await?;
-        let noted = switchovers
-            .manager
-            .note_filled(&namespace.id, awaited)
-            .await;
+        let noted = local.manager.note_filled(&namespace.id, awaited).await;
         let failure = noted.err().map(|refusal| refusal.to_string());
         let after = if failure.is_none() { "complete" } else { "" };
         (self

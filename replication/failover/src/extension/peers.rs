@@ -12,15 +12,14 @@ use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetReplicationStatusResponse, PeerStatus,
 };
-use replication_peer::{releases, remotes::Remotes};
+use replication_peer::remotes::Remotes;
 use tokio::time::timeout;
 use tonic::{Code, Request, Status};
 
+use crate::local::LocalCluster;
+
 /// A cluster that does not respond within this time is reported as unreachable.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The first call can fail on a connection to a process that has since restarted.
-const RETRIES: usize = 2;
-const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// The remote clusters that a request selects.
 fn selected(remotes: &Remotes, request: &GetReplicationStatusRequest) -> Vec<Arc<ClusterInfo>> {
@@ -41,17 +40,17 @@ pub(super) async fn last_contacts(
 
 /// Calls the selected clusters concurrently. `outgoing` requests a cluster's own status.
 pub(super) async fn probe<F>(
-    remotes: &Remotes,
+    cluster: &LocalCluster,
     request: &GetReplicationStatusRequest,
     outgoing: impl Fn(ClusterName) -> F,
 ) -> Vec<PeerStatus>
 where
     F: Future<Output = Result<GetReplicationStatusResponse, Status>>,
 {
-    let peers = selected(remotes, request).into_iter();
+    let peers = selected(&cluster.remotes, request).into_iter();
     let probes = peers.map(|peer| {
         let outgoing = outgoing(peer.name.clone());
-        probe_one(remotes, peer, outgoing)
+        probe_one(cluster, peer, outgoing)
     });
     join_all(Vec::from_iter(probes)).await
 }
@@ -71,12 +70,13 @@ pub(super) fn outgoing_request(
 }
 
 async fn probe_one(
-    remotes: &Remotes,
+    cluster: &LocalCluster,
     peer: Arc<ClusterInfo>,
     outgoing: impl Future<Output = Result<GetReplicationStatusResponse, Status>>,
 ) -> PeerStatus {
+    let remotes = &cluster.remotes;
     let timed_out = format!("no response within {} s", RESPONSE_TIMEOUT.as_secs());
-    let error = match timeout(RESPONSE_TIMEOUT, reach(remotes, &peer.name)).await {
+    let error = match timeout(RESPONSE_TIMEOUT, cluster.monitor.describe(&peer.name)).await {
         Ok(reached) => reached.err().map(|status| status.message().to_owned()),
         Err(_) => Some(timed_out.clone()),
     };
@@ -106,16 +106,6 @@ async fn probe_one(
         Err(_) => status.error = timed_out,
     }
     status
-}
-
-async fn reach(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> {
-    for _ in 0..RETRIES {
-        if releases::describe(remotes, cluster).await.is_ok() {
-            return Ok(());
-        }
-        tokio::time::sleep(RETRY_BACKOFF).await;
-    }
-    releases::describe(remotes, cluster).await.map(drop)
 }
 
 pub(crate) async fn last_contact(remotes: &Remotes, peer: &ClusterInfo) -> PeerStatus {

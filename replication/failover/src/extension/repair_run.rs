@@ -59,7 +59,7 @@ impl Extension {
             ..Default::default()
         };
         let begun = self.begin(&actor, action).await?;
-        let (shards, audit) = (self.0.switchovers.shards.clone(), self.0.audit.clone());
+        let (shards, audit) = (self.0.cluster.shards.clone(), self.0.audit.clone());
         let (sender, receiver) = oneshot::channel();
         // A task, so that the outcome is audited even if the caller disconnects.
         self.0

@@ -50,7 +50,7 @@ impl Extension {
         let Some(copy) = store.get(&namespace, id).await.map_err(unavailable)? else {
             return Err(status::not_found(format!(
                 "cluster {} has no replaced copy {id:?} in namespace {}; see `meridian replaced list`",
-                self.0.switchovers.clusters.current_name(),
+                self.0.cluster.clusters.current_name(),
                 namespace.name
             )));
         };

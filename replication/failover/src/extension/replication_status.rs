@@ -9,7 +9,7 @@ use replication_peer::releases;
 use tonic::Request;
 
 use super::{Extension, passed_on, peers};
-use crate::switchover::Switchovers;
+use crate::local::LocalCluster;
 
 /// Asks for the write counters in `ShardStatus.writes`, which cost a second call to each history host.
 const INCLUDE_WRITES_HEADER: &str = "meridian-include-writes";
@@ -21,7 +21,7 @@ impl Extension {
     ) -> GetReplicationStatusResponse {
         if request.get_ref().last_contact_only {
             return GetReplicationStatusResponse {
-                cluster: self.0.switchovers.clusters.current_name().to_string(),
+                cluster: self.0.cluster.clusters.current_name().to_string(),
                 peers: self.peers(request).await,
                 recovery: self.recovery(request),
                 ..Default::default()
@@ -52,7 +52,7 @@ impl Extension {
     fn recovery(&self, request: &Request<GetReplicationStatusRequest>) -> Option<DatabaseRecovery> {
         let mut paused = self.0.registry.all();
         paused.retain(|n| n.pause.is_on() && self.check_peer(request, Some(n)).is_ok());
-        let own = self.0.switchovers.clusters.current();
+        let own = self.0.cluster.clusters.current();
         own.recovery(paused.iter().map(AsRef::as_ref))
     }
 
@@ -64,7 +64,7 @@ impl Extension {
             remote_clusters: request.get_ref().remote_clusters.clone(),
             ..Default::default()
         };
-        let shards = &self.0.switchovers.shards;
+        let shards = &self.0.cluster.shards;
         let mut status = shards.get_shard_replication_status(status_request).await;
         status.namespaces.retain(|n| {
             let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
@@ -86,7 +86,7 @@ impl Extension {
             tracing::warn!(%error, "cannot count the dead-letter queue entries");
             None
         });
-        let Switchovers { clusters, env, .. } = &self.0.switchovers;
+        let LocalCluster { clusters, env, .. } = &self.0.cluster;
         let hosts = match self.is_from_other_cluster(request) {
             true => Vec::new(),
             false => releases::of_hosts(&self.0.roster).await,
@@ -118,7 +118,7 @@ impl Extension {
             streams_only: true,
             ..Default::default()
         };
-        let client = &self.0.switchovers.shards;
+        let client = &self.0.cluster.shards;
         for mut counted in client.get_shard_replication_status(counters).await.shards {
             let Some(shard) = shards.iter_mut().find(|s| s.shard_id == counted.shard_id) else {
                 continue;
@@ -134,7 +134,7 @@ impl Extension {
 
     /// Only operators receive these. A remote cluster must not make this one call third clusters.
     async fn peers(&self, request: &Request<GetReplicationStatusRequest>) -> Vec<PeerStatus> {
-        let (remotes, options) = (&self.0.switchovers.remotes, request.get_ref());
+        let (remotes, options) = (&self.0.cluster.remotes, request.get_ref());
         if self.is_from_other_cluster(request) {
             return Vec::new();
         }
@@ -144,7 +144,7 @@ impl Extension {
         if !options.include_peers {
             return Vec::new();
         }
-        let here = self.0.switchovers.clusters.current_name();
+        let here = self.0.cluster.clusters.current_name();
         let outgoing = |cluster: ClusterName| {
             let request = passed_on(peers::outgoing_request(request, &here));
             async move {
@@ -152,6 +152,6 @@ impl Extension {
                 response.map(tonic::Response::into_inner)
             }
         };
-        peers::probe(remotes, options, outgoing).await
+        peers::probe(&self.0.cluster, options, outgoing).await
     }
 }

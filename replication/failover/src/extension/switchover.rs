@@ -3,7 +3,7 @@
 use cluster_audit::{Action, Actor};
 use cluster_rpc::{origin, status};
 use cluster_runtime::TaskKind;
-use futures::StreamExt;
+use futures::FutureExt;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{OperationKind, Outcome, StartOperationRequest};
 use proto_ids::FailoverVersion;
@@ -11,9 +11,13 @@ use proto_replication::meridian::replication::v1::{SwitchoverProgress, Switchove
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, codegen::BoxStream};
+use tracing::Instrument;
 
 use super::{BEHIND, Extension, PASSED_ON, passed_on};
-use crate::operation::journal::Conclusion;
+use crate::{
+    machine::handover::{Handover, progress::Progress},
+    operation::journal::Journal,
+};
 
 /// The failover version at which a coordinator started its operation. A call without this header
 /// comes from an older client, and has no record yet.
@@ -24,7 +28,7 @@ impl Extension {
         &self,
         request: Request<SwitchoverRequest>,
     ) -> Result<BoxStream<SwitchoverProgress>, Status> {
-        let (name, clusters) = (&request.get_ref().namespace, &self.0.switchovers.clusters);
+        let (name, clusters) = (&request.get_ref().namespace, &self.0.cluster.clusters);
         let namespace = self.named(&request, name).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(name))?;
         let source_version = request.metadata().get(SOURCE_VERSION_HEADER);
@@ -46,20 +50,26 @@ impl Extension {
         if actor.why.is_empty() {
             actor.why.clone_from(&request.reason);
         }
-        let mut progress = self.spawn_switchover(&actor, &namespace, &request).await?;
+        let mut journal = None;
         if source_version.is_none() && !request.dry_run {
-            progress = self.record_switchover(&actor, &namespace, request, progress);
+            journal = Some(self.0.operations.journal(
+                &actor,
+                &namespace,
+                as_operation(&request, &actor),
+            ));
         }
-        Ok(Box::pin(ReceiverStream::new(progress).map(Ok)))
+        self.spawn_handover(&actor, &namespace, &request, journal)
+            .await
     }
 
-    async fn spawn_switchover(
+    /// The handover runs to its end even if the caller disconnects.
+    async fn spawn_handover(
         &self,
         actor: &Actor,
         namespace: &Namespace,
         request: &SwitchoverRequest,
-    ) -> Result<mpsc::Receiver<SwitchoverProgress>, Status> {
-        let (send, receive) = mpsc::channel(BEHIND);
+        journal: Option<Journal>,
+    ) -> Result<BoxStream<SwitchoverProgress>, Status> {
         let name = namespace.name.clone();
         let action = Action {
             what: "Switchover".to_owned(),
@@ -67,62 +77,56 @@ impl Extension {
             target: format!("{name} to {}", request.to_cluster),
             before: self.brief(&name).await,
         };
-        let work = self
-            .0
-            .switchovers
-            .prepare(request.clone(), actor.clone(), send)
-            .await?;
-        let begun = match request.dry_run {
-            true => None,
-            false => Some(self.begin(actor, action).await?),
+        let (caller, messages) = mpsc::channel(BEHIND);
+        let progress = Progress {
+            caller,
+            journal: journal.clone(),
+            clock: self.0.cluster.env.clock.clone(),
         };
+        let handover = Handover::admit(&self.0.cluster, request, actor.clone(), progress).await?;
+        let mut begun = None;
+        if !request.dry_run {
+            begun = Some(self.begin(actor, action).await?);
+        }
         let service = Self(self.0.clone());
-        // Runs to its end even if the caller disconnects.
-        self.0
-            .tasks
-            .spawn(TaskKind::Request, "switchover", async move {
-                let result = work.await;
-                if let Some(begun) = begun {
-                    let failed = (!result.switched).then_some(result.reason.as_str());
-                    let after = service.brief(&name).await;
-                    service.0.audit.end(begun, failed, after).await;
-                }
-            });
-        Ok(receive)
-    }
-
-    /// Stores the messages of `progress` as an operation, and relays them.
-    fn record_switchover(
-        &self,
-        actor: &Actor,
-        namespace: &Namespace,
-        request: SwitchoverRequest,
-        mut progress: mpsc::Receiver<SwitchoverProgress>,
-    ) -> mpsc::Receiver<SwitchoverProgress> {
-        let request = StartOperationRequest {
-            namespace: request.namespace,
-            target_cluster: request.to_cluster,
-            kind: OperationKind::Switchover.into(),
-            reason: actor.why.clone(),
-            max_pause: request.max_pause,
-            accept_unknown: request.accept_unknown,
-            ..Default::default()
-        };
-        let (log, (send, receive)) = (&self.0.operations, mpsc::channel(BEHIND));
-        let journal = log.journal(actor, namespace, request);
-        log.spawn(journal.clone(), namespace.clusters.clone(), async move {
-            while let Some(message) = progress.recv().await {
-                // The caller may have disconnected.
-                let _ = send.send(message.clone()).await;
-                if let Some(conclusion) = journal.add_progress(message) {
-                    return conclusion;
-                }
+        let span = tracing::info_span!("switchover", namespace = %name, to = %request.to_cluster);
+        let work = Box::pin(async move {
+            let conclusion = handover.run().instrument(span).await;
+            if let Some(begun) = begun {
+                let failure = match conclusion.outcome {
+                    Outcome::Done | Outcome::Open => None,
+                    _ => Some(conclusion.detail.as_str()),
+                };
+                let after = service.brief(&name).await;
+                service.0.audit.end(begun, failure, after).await;
             }
-            Conclusion(
-                Outcome::Interrupted,
-                "the switchover ended without a result".into(),
-            )
+            conclusion
         });
-        receive
+        if let Some(journal) = journal {
+            let log = self.0.operations.clone();
+            self.0
+                .operations
+                .spawn(journal.clone(), namespace.clusters.clone(), async move {
+                    log.begin(&journal).await;
+                    work.await
+                });
+        } else {
+            self.0
+                .tasks
+                .spawn(TaskKind::Request, "switchover", work.map(drop));
+        }
+        Ok(Box::pin(ReceiverStream::new(messages)))
+    }
+}
+
+fn as_operation(request: &SwitchoverRequest, actor: &Actor) -> StartOperationRequest {
+    StartOperationRequest {
+        namespace: request.namespace.clone(),
+        target_cluster: request.to_cluster.clone(),
+        kind: OperationKind::Switchover.into(),
+        reason: actor.why.clone(),
+        max_pause: request.max_pause,
+        accept_unknown: request.accept_unknown,
+        ..Default::default()
     }
 }

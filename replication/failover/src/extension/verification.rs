@@ -56,7 +56,7 @@ impl Extension {
 
     /// The clusters against which this cluster verifies the namespace.
     pub(super) fn verified_against(&self, namespace: &Namespace) -> Vec<ClusterName> {
-        let here = self.0.switchovers.clusters.current_name();
+        let here = self.0.cluster.clusters.current_name();
         let is_verified =
             namespace.is_replicated() && !namespace.is_deleted() && namespace.lives_in(&here);
         let others = namespace
@@ -72,7 +72,7 @@ impl Extension {
         request: &Request<CompareRunsRequest>,
         namespace: &Namespace,
     ) -> Result<CompareRunsResponse, Status> {
-        let deps = &self.0.switchovers;
+        let deps = &self.0.cluster;
         let recovery = deps.clusters.current().recovery([namespace]);
         let mut response = CompareRunsResponse {
             rollback: recovery.unwrap_or_default().description,
@@ -94,7 +94,7 @@ impl Extension {
 
     /// The error for a comparison of a namespace that this cluster does not have.
     pub(super) fn namespace_missing(&self, request: &Request<CompareRunsRequest>) -> Status {
-        let here = self.0.switchovers.clusters.current_name();
+        let here = self.0.cluster.clusters.current_name();
         let (name, id) = (
             &request.get_ref().namespace,
             &request.get_ref().namespace_id,
@@ -118,13 +118,13 @@ impl Extension {
     }
 
     pub(super) fn wall_time(&self) -> Timestamp {
-        Timestamp::from_nanos(self.0.switchovers.env.clock.now_nanos())
+        Timestamp::from_nanos(self.0.cluster.env.clock.now_nanos())
     }
 
     /// Fails if the cluster is known to run a release without verification. A call would only be
     /// logged there as unauthorized.
     pub(super) fn check_verifies(&self, cluster: &ClusterName) -> Result<(), Status> {
-        let known = self.0.switchovers.clusters.get(cluster);
+        let known = self.0.cluster.clusters.get(cluster);
         match known.as_ref().and_then(|known| known.release.as_ref()) {
             Some(release) if release.format_level < FormatLevel::V3 => {
                 Err(Status::unimplemented(""))
@@ -138,7 +138,7 @@ impl Extension {
         cluster: &ClusterName,
         namespaces: &[Arc<Namespace>],
     ) -> Vec<Verification> {
-        let deps = &self.0.switchovers;
+        let deps = &self.0.cluster;
         let here = deps.clusters.current_name();
         let loaded = match deps.clusters.get(cluster) {
             Some(_) => deps
@@ -184,7 +184,7 @@ impl Extension {
                 namespace: name.to_owned(),
                 local_only: true,
             });
-            let mut client = self.0.switchovers.remotes.extension(cluster)?;
+            let mut client = self.0.cluster.remotes.extension(cluster)?;
             client.get_verification(request).await
         };
         let mut received = BTreeMap::new();

@@ -1,20 +1,17 @@
-//! Starts an operation: validation, idempotency, and the steps that both kinds share.
+//! Starts an operation: validates the request, stores it once for each idempotency key, and runs it.
 
+use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
-    CheckResult, CheckStatus, Operation, OperationKind, Outcome, StartOperationRequest,
+    Operation, OperationKind, Outcome, StartOperationRequest,
 };
 use proto_ids::ClusterName;
 
-use super::{
-    forced,
-    journal::{Conclusion, Journal},
-    planned,
-};
+use super::{conclusion::Conclusion, journal::Journal};
 use crate::{
     context::MoveContext,
     error::FailoverError,
-    preflight::{checks, evidence::Evidence, gather, loss, names::TARGET_SERVICES, verdict},
-    serving::{self, NoWork},
+    machine,
+    monitor::{Monitor, work::NoWork},
 };
 
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -108,98 +105,26 @@ async fn repeat(
     }
 }
 
-/// An operation is done only when the new active cluster has done work.
 async fn run(context: MoveContext, request: StartOperationRequest, journal: Journal) -> Conclusion {
-    let conclusion = Box::pin(change_active(&context, &request, &journal)).await;
-    match conclusion.0 {
-        Outcome::Done => conclude_by_work(&context.target, serving::wait_for_work(&context).await),
-        _ => conclusion,
+    let conclusion = Box::pin(machine::request::run(&context, &request, &journal)).await;
+    if conclusion.outcome != Outcome::Done {
+        return conclusion;
     }
+    conclude_by_work(context.monitor(), &context.target, &context.namespace).await
 }
 
-/// Concludes an operation whose target has become active, by whether it then did work.
-pub(crate) fn conclude_by_work(target: &ClusterName, work: Result<(), NoWork>) -> Conclusion {
-    let Err(NoWork { cause }) = work else {
-        return Conclusion(Outcome::Done, String::new());
+/// Concludes an operation whose target has become active. It is done only if the target then works.
+pub(crate) async fn conclude_by_work(
+    monitor: &Monitor,
+    target: &ClusterName,
+    namespace: &Namespace,
+) -> Conclusion {
+    let Err(NoWork { cause }) = monitor.wait_for_work(target, namespace).await else {
+        return Conclusion::done();
     };
     let detail = format!(
         "{target} is active, but has not shown that it can run workflows: {cause}. Restore that service, \
          or move the namespace to another cluster"
     );
-    Conclusion(Outcome::Open, detail)
-}
-
-async fn change_active(
-    context: &MoveContext,
-    request: &StartOperationRequest,
-    journal: &Journal,
-) -> Conclusion {
-    let (expected, active) = (&request.expected_active_cluster, context.source());
-    if !expected.is_empty() && expected != active.as_str() {
-        let detail = format!("the active cluster is {active}, but --expect-active is {expected}");
-        return Conclusion(Outcome::Refused, detail);
-    }
-    if *active == context.target {
-        return forced::end_handover(context, request, journal).await;
-    }
-    let is_forced = request.kind() == OperationKind::Forced;
-    let mut evidence = match is_forced {
-        true => gather::with_comparison(context).await,
-        false => gather::without_comparison(context).await,
-    };
-    if let Some(refusal) = preflight(&evidence, request, journal) {
-        return refusal;
-    }
-    if is_forced {
-        return forced::run(context, request, &evidence, journal).await;
-    }
-    let conclusion = planned::run(context, request, journal).await;
-    if let Some(comparison) = journal
-        .snapshot()
-        .switchover
-        .and_then(|result| result.completeness)
-    {
-        loss::add_comparison(&mut evidence, comparison);
-        journal.edit(|operation| {
-            operation.preflight = Some(checks::report(&evidence, request.strict))
-        });
-    }
-    conclusion
-}
-
-/// Records the checks. Refuses in strict mode, and if a switchover would stop the application.
-fn preflight(
-    evidence: &Evidence,
-    request: &StartOperationRequest,
-    journal: &Journal,
-) -> Option<Conclusion> {
-    let report = checks::report(evidence, request.strict);
-    let failures = verdict::strict_failures(evidence, &report.checks).join(", ");
-    let names = |status| {
-        let checks = report.checks.iter().filter(|c| c.status() == status);
-        Vec::from_iter(checks.map(|c| c.name.as_str()))
-    };
-    let (passed, failed) = (names(CheckStatus::Pass), names(CheckStatus::Fail));
-    let mut summary = format!("{} checks passed, {} failed", passed.len(), failed.len());
-    if !failed.is_empty() {
-        summary = format!("{summary}: {}", failed.join(", "));
-    }
-    let stops_work =
-        |c: &&CheckResult| c.name == TARGET_SERVICES && c.status() == CheckStatus::Fail;
-    let outage = report.checks.iter().find(stops_work).cloned();
-    journal.edit(|operation| operation.preflight = Some(report));
-    journal.step("preflight", summary);
-    if let Some(check) = outage.filter(|_| request.kind() != OperationKind::Forced) {
-        let detail = format!(
-            "the target cannot run workflows: {}. {}",
-            check.detail, check.remedy
-        );
-        return Some(Conclusion(Outcome::Refused, detail));
-    }
-    (request.strict && !failures.is_empty()).then(|| {
-        let detail = format!(
-            "--strict is set, and these checks did not pass: {failures}. See `meridian preflight`"
-        );
-        Conclusion(Outcome::Refused, detail)
-    })
+    Conclusion::new(Outcome::Open, detail)
 }

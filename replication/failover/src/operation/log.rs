@@ -26,7 +26,8 @@ use tokio::{
 use tonic::Status;
 
 use super::{
-    journal::{Conclusion, Journal},
+    conclusion::Conclusion,
+    journal::Journal,
     store::{OperationStore, new_id},
 };
 use crate::{error::FailoverError, ledger::coverage::CoverageStore, peer, watermark};
@@ -106,18 +107,18 @@ impl OperationLog {
             Ok(version) if before.is_global && version != before.failover_version.get() => {
                 journal.changed_active(target, version);
                 let conclusion = if self.remotes.clusters().current_name().as_str() == target {
-                    Conclusion(Outcome::Done, String::new())
+                    Conclusion::done()
                 } else {
                     let detail =
                         format!("UpdateNamespace does not wait for {target} to confirm the change");
-                    Conclusion(Outcome::Open, detail)
+                    Conclusion::new(Outcome::Open, detail)
                 };
                 self.finish(&journal, &before.clusters, conclusion).await;
             }
             _ if !is_failover => {}
             // The write may have committed.
             Err(error) if is_passing(error) => {
-                let conclusion = Conclusion(Outcome::Interrupted, error.message().to_owned());
+                let conclusion = Conclusion::new(Outcome::Interrupted, error.message().to_owned());
                 self.save(&journal.finished(conclusion)).await;
             }
             _ => self.discard(&journal).await,
@@ -162,8 +163,12 @@ impl OperationLog {
             }
             journal.edit(|operation| operation.preflight = dry_run.preflight);
         }
-        self.finish(&journal, &namespace.clusters, Conclusion(outcome, cause))
-            .await;
+        self.finish(
+            &journal,
+            &namespace.clusters,
+            Conclusion::new(outcome, cause),
+        )
+        .await;
     }
 
     /// Creates an operation in memory.

@@ -4,16 +4,16 @@ use proto_failover::meridian::failover::v1::{LossForecast, Outcome, StartOperati
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::Completeness;
 
-use super::journal::Conclusion;
+use super::conclusion::Conclusion;
 
 /// A loss that no limit forbids.
-pub(super) enum Loss {
+pub(crate) enum Loss {
     /// It was measured, or replication is synchronous, or the operator has accepted that it is unknown.
     Accepted,
     Unbounded,
 }
 
-pub(super) fn check(
+pub(crate) fn check(
     request: &StartOperationRequest,
     forecast: &LossForecast,
 ) -> Result<Loss, Conclusion> {
@@ -115,13 +115,13 @@ fn check_window(
 }
 
 fn refuse<T>(detail: String) -> Result<T, Conclusion> {
-    Err(Conclusion(Outcome::Refused, detail))
+    Err(Conclusion::new(Outcome::Refused, detail))
 }
 
 fn unknown(request: &StartOperationRequest, cause: &str) -> Result<(), Conclusion> {
     match request.accept_unknown {
         true => Ok(()),
-        false => Err(Conclusion(
+        false => Err(Conclusion::new(
             Outcome::LossUnknown,
             format!("{cause}. Pass --accept-unknown to fail over anyway"),
         )),
@@ -144,7 +144,7 @@ mod tests {
         let mut request = StartOperationRequest::default();
         options(&mut request);
         match check(&request, forecast) {
-            Err(refusal) => refusal.0,
+            Err(refusal) => refusal.outcome,
             Ok(Loss::Unbounded) if request.dry_run => LossUnknown,
             Ok(_) => Ready,
         }

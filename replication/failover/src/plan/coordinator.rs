@@ -12,7 +12,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{probes::Probes, schedule, step::StepRunner};
+use super::{schedule, step::StepRunner};
 use crate::{context::FailoverDeps, error::FailoverError};
 
 /// How soon a change that was made on another frontend is noticed.
@@ -94,7 +94,6 @@ impl Coordinator {
     /// Runs a plan. Returns true when it is idle, and false if another frontend has taken over.
     async fn drive(&self, name: &str) -> bool {
         let (sender, mut receiver) = mpsc::unbounded_channel();
-        let probes = Probes::new(self.tasks.clone());
         let (mut busy, mut reports) = (BTreeSet::new(), Vec::new());
         while self.election.owns(RING_KEY) {
             match self.save(name, &reports).await {
@@ -108,12 +107,7 @@ impl Coordinator {
                         .filter(|index| busy.insert(*index))
                     {
                         let (before, sender) = (plan.steps[index].clone(), sender.clone());
-                        let runner = StepRunner::new(
-                            self.deps.clone(),
-                            probes.clone(),
-                            &plan,
-                            before.clone(),
-                        );
+                        let runner = StepRunner::new(self.deps.clone(), &plan, before.clone());
                         self.tasks
                             .spawn(TaskKind::Background, "failover-plan-step", async move {
                                 // If the plan has stopped, its next run repeats the work.

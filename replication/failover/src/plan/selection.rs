@@ -9,7 +9,7 @@ use proto_failover::meridian::failover::v1::{
 use proto_ids::ClusterName;
 use proto_messages::time;
 
-use crate::switchover::PAUSE_MAX;
+use crate::machine::handover::PAUSE_MAX;
 
 pub(super) const UNDO_SUFFIX: &str = ".undo";
 const NAME_LENGTH_MAX: usize = 64;

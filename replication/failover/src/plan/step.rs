@@ -12,11 +12,11 @@ use proto_ids::NamespaceId;
 use proto_messages::time;
 use tokio::time::sleep;
 
-use super::probes::{Probes, Source};
 use crate::{
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
     operation::coordinator,
+    peer,
 };
 
 /// The pauses between attempts. They outlast the reconnection of a cluster that has restarted.
@@ -31,7 +31,6 @@ const DETAIL_BYTES_MAX: usize = 400;
 
 pub(super) struct StepRunner {
     deps: Arc<FailoverDeps>,
-    probes: Probes,
     plan_id: String,
     options: PlanOptions,
     actor: Actor,
@@ -57,7 +56,7 @@ pub(super) fn has_moved(step: &PlanStep, namespace: &Namespace) -> bool {
 }
 
 impl StepRunner {
-    pub fn new(deps: Arc<FailoverDeps>, probes: Probes, plan: &Plan, step: PlanStep) -> Self {
+    pub fn new(deps: Arc<FailoverDeps>, plan: &Plan, step: PlanStep) -> Self {
         let options = plan.options.clone().unwrap_or_default();
         let why = match options.reason.as_str() {
             "" => format!("plan {}", plan.name),
@@ -65,7 +64,6 @@ impl StepRunner {
         };
         Self {
             deps,
-            probes,
             plan_id: plan.id.clone(),
             options,
             actor: Actor {
@@ -137,11 +135,11 @@ impl StepRunner {
             &self.step.target_cluster,
             &self.actor,
         )?;
-        let source = self.probes.source(&context).await;
-        if let Source::Down(cause) = &source {
-            context.source_outage = Some(cause.clone());
-        }
-        let mut request = match self.request(&source) {
+        let commits = context
+            .monitor()
+            .check_commits(context.source(), &context.namespace);
+        context.source_outage = commits.await.err();
+        let mut request = match self.request(&context) {
             Ok(request) => request,
             Err(cause) => return Ok(Attempt::Failed(cause)),
         };
@@ -228,21 +226,24 @@ impl StepRunner {
         }
     }
 
-    fn request(&self, source: &Source) -> Result<StartOperationRequest, String> {
+    fn request(&self, context: &MoveContext) -> Result<StartOperationRequest, String> {
         let (step, options) = (&self.step, &self.options);
-        match source {
-            Source::Up => Ok(self.switchover()),
-            Source::Down(_) if options.force_if_down => Ok(StartOperationRequest {
+        let release = context.monitor().release_of(context.source());
+        let supports_plans =
+            context.is_here(context.source()) || peer::has_service(release.as_ref());
+        match context.source_outage {
+            None if supports_plans => Ok(self.switchover()),
+            Some(_) if options.force_if_down => Ok(StartOperationRequest {
                 kind: OperationKind::Forced.into(),
                 accept_loss_window: options.accept_loss_window,
                 accept_partial: options.accept_partial,
                 ..self.switchover()
             }),
-            Source::Down(_) => Err(format!(
+            Some(_) => Err(format!(
                 "{} does not respond, or cannot read its database. Resume the plan when it is back, or create a plan with --force-if-down",
                 step.source_cluster
             )),
-            Source::TooOld => Err(format!(
+            None => Err(format!(
                 "plans need Meridian 0.4.0 or later in {}; use `meridian cluster evacuate`",
                 step.source_cluster
             )),

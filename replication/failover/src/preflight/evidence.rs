@@ -5,16 +5,16 @@ use std::time::Duration;
 use proto_failover::meridian::failover::v1::{
     ClusterFacts, LossForecast, ServiceReport, ServingReport, ServingState,
 };
-use proto_ids::{ClusterName, NamespaceId, NamespaceName, Release, Timestamp};
+use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::Verification;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::finding::Finding;
-use crate::peer;
+use crate::{monitor::Reached, peer};
 
 /// The check, and the key of the error, for a cluster that cannot read its database.
-pub(super) const TARGET_DATABASE: &str = "target-database";
+pub(crate) const TARGET_DATABASE: &str = "target-database";
 
 pub(crate) struct Evidence {
     pub namespace: NamespaceName,
@@ -40,18 +40,10 @@ pub(crate) struct StoredResults {
 /// The active cluster or the target.
 pub(crate) struct Side {
     pub name: ClusterName,
-    pub probe: Result<Probe, Status>,
+    pub probe: Result<Reached, Status>,
     pub facts: Result<ClusterFacts, Status>,
     /// The bounds of the cluster's clock minus this host's.
     pub clock_offset_ms: (i64, i64),
-}
-
-/// The response of a reachable cluster.
-#[derive(Clone)]
-pub(crate) struct Probe {
-    /// `None` for a Temporal cluster.
-    pub release: Option<Release>,
-    pub round_trip: Duration,
 }
 
 /// Replication from the active cluster to the target.
@@ -65,7 +57,7 @@ impl Side {
     /// The call for the facts began and ended at these times, in milliseconds.
     pub fn new(
         name: ClusterName,
-        probe: Result<Probe, Status>,
+        probe: Result<Reached, Status>,
         facts: Result<ClusterFacts, Status>,
         (before, after): (i64, i64),
     ) -> Self {
@@ -109,26 +101,7 @@ impl Side {
 
     /// Why no history host can commit, if that is so. Such a cluster cannot switch over.
     pub fn commit_outage(&self) -> Option<&str> {
-        let history = self.service("history")?;
-        (history.state() == ServingState::Down).then_some(&history.cause)
-    }
-
-    /// The cause, if the cluster does not respond or cannot use its database. Where there is a
-    /// probe, only it decides: an overloaded cluster also fails some reads.
-    pub fn outage(&self) -> Option<Status> {
-        match &self.facts {
-            Ok(facts) => {
-                let cause = match facts.serving {
-                    Some(_) => self.commit_outage()?,
-                    None => facts.errors.get(TARGET_DATABASE)?,
-                };
-                Some(Status::unavailable(format!("in {}, {cause}", self.name)))
-            }
-            Err(error) => {
-                let is_silent = error.code() == Code::Unavailable && !self.has_probe();
-                (self.probe.is_err() || is_silent).then(|| error.clone())
-            }
-        }
+        commit_outage(self.serving()?)
     }
 
     /// Returns the facts, or the result of `check` if the facts that it needs are missing.
@@ -154,4 +127,10 @@ impl Side {
             ),
         }
     }
+}
+
+/// Why no history host can commit, if that is so.
+pub(crate) fn commit_outage(report: &ServingReport) -> Option<&str> {
+    let history = report.services.iter().find(|s| s.service == "history")?;
+    (history.state() == ServingState::Down).then_some(&history.cause)
 }

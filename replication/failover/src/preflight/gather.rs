@@ -5,36 +5,31 @@
 use std::time::Duration;
 
 use futures::{FutureExt, future::join_all};
-use namespaces::{Namespace, clusters::release};
+use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
     ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, GetStreamsResponse, LossForecast,
 };
-use proto_ids::{ClusterName, Release};
+use proto_ids::ClusterName;
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetShardReplicationStatusRequest, NamespaceStatus, ShardStatus,
 };
-use replication_peer::{releases, remotes};
-use tokio::time::Instant;
+use replication_peer::remotes;
 use tonic::Status;
 
 use super::{
-    evidence::{Evidence, Probe, Side, Streams},
+    evidence::{Evidence, Side, Streams},
     facts, loss,
 };
 use crate::{
     context::{FailoverDeps, MoveContext},
     extension::passed_on,
+    monitor::Reached,
     peer,
-    serving::unless_stalled,
-    settings::PROBE_TIMEOUT,
 };
 
 /// The limit for a cluster that has passed the probe.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(4);
-/// The first call can fail on a connection to a process that has since restarted.
-const PROBE_RETRIES: usize = 2;
-const PROBE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Collects all evidence.
 pub(crate) async fn with_comparison(context: &MoveContext) -> Evidence {
@@ -75,7 +70,7 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
         let streams = async {
             reached?;
             let call = peer::within(CALL_TIMEOUT, context.source(), streams(context));
-            unless_stalled(context, &[context.source()], call).await
+            context.unless_stalled(&[context.source()], call).await
         };
         tokio::join!(side(context, context.source(), probe), streams)
     };
@@ -111,17 +106,7 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
     }
 }
 
-/// Collects only the active cluster's part.
-pub(crate) async fn source(context: &MoveContext) -> Side {
-    side(
-        context,
-        context.source(),
-        probe(context, context.source()).await,
-    )
-    .await
-}
-
-async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
+async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Reached, Status> {
     if let Some(outage) = context
         .source_outage
         .as_ref()
@@ -129,42 +114,14 @@ async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, St
     {
         return Err(outage.clone());
     }
-    reach(&context.deps, cluster).await
+    context.monitor().reach(cluster).await
 }
 
-/// Finds out whether a cluster responds, and which release it runs.
-pub(crate) async fn reach(deps: &FailoverDeps, cluster: &ClusterName) -> Result<Probe, Status> {
-    let own = deps.cluster();
-    if deps.is_here(cluster) {
-        return Ok(Probe {
-            release: Some(Release {
-                format_level: own.clusters.format_level(),
-                ..Release::clone(&own.env.release)
-            }),
-            round_trip: Duration::ZERO,
-        });
-    }
-    let attempt = || async {
-        let start = Instant::now();
-        let response = releases::describe(&own.remotes, cluster).await?;
-        Ok(Probe {
-            release: release::announced(&response),
-            round_trip: start.elapsed(),
-        })
-    };
-    peer::within(own.settings.get(&PROBE_TIMEOUT), cluster, async {
-        for _ in 0..PROBE_RETRIES {
-            if let Ok(probe) = attempt().await {
-                return Ok(probe);
-            }
-            tokio::time::sleep(PROBE_BACKOFF).await;
-        }
-        attempt().await
-    })
-    .await
-}
-
-async fn side(context: &MoveContext, cluster: &ClusterName, probe: Result<Probe, Status>) -> Side {
+async fn side(
+    context: &MoveContext,
+    cluster: &ClusterName,
+    probe: Result<Reached, Status>,
+) -> Side {
     let before = context.deps.now().millis();
     let facts = match &probe {
         Ok(probe) => peer::within(CALL_TIMEOUT, cluster, facts_of(context, cluster, probe)).await,
@@ -177,7 +134,7 @@ async fn side(context: &MoveContext, cluster: &ClusterName, probe: Result<Probe,
 async fn facts_of(
     context: &MoveContext,
     cluster: &ClusterName,
-    probe: &Probe,
+    probe: &Reached,
 ) -> Result<ClusterFacts, Status> {
     let is_target = *cluster == context.target;
     if context.is_here(cluster) {

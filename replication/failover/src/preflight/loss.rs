@@ -14,7 +14,7 @@ use replication_verify::completeness::is_complete;
 use tonic::{Code, Status};
 
 use super::evidence::Evidence;
-use crate::{context::MoveContext, extension::peers, peer, serving::unless_stalled};
+use crate::{context::MoveContext, extension::peers, peer};
 
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(8);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -34,12 +34,12 @@ pub(super) async fn measure(
         evidence.target.check_responsive()?;
         check_pulling(evidence)?;
         let call = async { Ok(compare(context, None, target).await) };
-        unless_stalled(context, &[source, target], call).await
+        context.unless_stalled(&[source, target], call).await
     };
     let unreplicated = async {
         evidence.source.check_responsive()?;
         let call = peer::within(CALL_TIMEOUT, source, unreplicated(context));
-        unless_stalled(context, &[source], call).await
+        context.unless_stalled(&[source], call).await
     };
     let (comparison, unreplicated) = tokio::join!(comparison, unreplicated);
     let mut comparison = comparison.unwrap_or_else(|error| unknown(error.message()));
@@ -109,9 +109,7 @@ pub(super) async fn view(
     });
     let view = context.deps.extension.get_namespace_view(request);
     let call = peer::within(CALL_TIMEOUT, cluster, view);
-    Ok(unless_stalled(context, &[cluster], call)
-        .await?
-        .into_inner())
+    Ok(context.unless_stalled(&[cluster], call).await?.into_inner())
 }
 
 /// Finds the runs of `from` that `to` is missing. `None` is the active cluster.

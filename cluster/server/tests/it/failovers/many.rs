@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use Fate::*;
 use parking_lot::Mutex;
 use proto_ids::{NamespaceId, NamespaceName};
 use scenarios_sim::test_env::simulate;
@@ -14,11 +15,19 @@ use schema_store::{
 use super::*;
 use crate::cluster::{start_with_worker_on, stop};
 
+#[derive(Clone, Copy)]
+enum Fate {
+    Works,
+    Fails,
+    LosesRequest,
+    LosesResponse,
+}
+
 /// A store whose updates take time, so that concurrent ones overlap.
 struct SlowUpdates {
     store: Arc<dyn NamespaceStore>,
-    /// Whether each of the next updates fails.
-    failures: Mutex<VecDeque<bool>>,
+    /// What happens to each of the next updates.
+    failures: Mutex<VecDeque<Fate>>,
 }
 
 #[tonic::async_trait]
@@ -30,10 +39,17 @@ impl NamespaceStore for SlowUpdates {
         message: Option<QueueMessage>,
     ) -> Result<(), StoreError> {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        if self.failures.lock().pop_front() == Some(true) {
-            return Err(StoreError::Unavailable("injected".into()));
+        let fate = self.failures.lock().pop_front().unwrap_or(Works);
+        if matches!(fate, Works | LosesResponse) {
+            self.store
+                .namespace_update(record, version, message)
+                .await?;
         }
-        self.store.namespace_update(record, version, message).await
+        match fate {
+            Works => Ok(()),
+            Fails => Err(StoreError::Unavailable("injected".into())),
+            LosesRequest | LosesResponse => Err(StoreError::Unknown("injected".into())),
+        }
     }
 
     async fn namespace_version(&self) -> Result<i64, StoreError> {
@@ -148,9 +164,9 @@ async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
     simulate();
     let (west, east, store) = pair(2).await;
     // The handover is stored. The change of active cluster and two rollbacks fail.
-    let mut failures = vec![false, true, true, true, false];
+    let mut failures = vec![Works, Fails, Fails, Fails, Works];
     // The change also fails in each of the plan's three retries.
-    failures.extend([false, true, false].repeat(3));
+    failures.extend([Works, Fails, Works].repeat(3));
     *store.failures.lock() = failures.into();
     let (code, first, _) = evacuate(&west, "--to east --concurrency 1 --max-pause 25s").await;
     assert_eq!((code, outcomes(&first)), (2, vec!["rolled_back", "moved"]));
@@ -168,7 +184,7 @@ async fn a_repeated_evacuation_continues_the_unfinished_plan() {
     simulate();
     let (west, east, store) = pair(1).await;
     // The change of active cluster fails in all four attempts, so the plan pauses.
-    *store.failures.lock() = [false, true, false].repeat(4).into();
+    *store.failures.lock() = [Works, Fails, Works].repeat(4).into();
     let plans = async || -> Vec<Value> {
         serde_json::from_str(printed(&west, "plan list").await.1.last().unwrap()).unwrap()
     };
@@ -187,6 +203,92 @@ async fn a_repeated_evacuation_continues_the_unfinished_plan() {
     assert_eq!((code, outcomes(&done)), (0, vec!["moved"]), "{done:#}");
     assert_eq!(done["plan"], name);
     assert_eq!(plans().await.len(), 1);
+    stop([west, east]).await;
+}
+
+/// Returns the outcome of a switchover whose writes have these fates, and the row in west afterwards.
+async fn switch_over_with(fates: &[Fate]) -> (Value, Arc<namespaces::Namespace>) {
+    simulate();
+    let (west, east, store) = pair(1).await;
+    store.failures.lock().extend(fates);
+    printed(
+        &west,
+        "namespace switchover -n ns-00 --to east --max-pause 1s",
+    )
+    .await;
+    let stored = west.node.manager().get(&"ns-00".into()).await.unwrap();
+    let (_, lines) = printed(&west, "failover list -n ns-00").await;
+    let operations: Value = serde_json::from_str(lines.last().unwrap()).unwrap();
+    stop([west, east]).await;
+    (operations[0]["outcome"].clone(), stored)
+}
+
+#[tokio::test]
+async fn an_activation_that_commits_without_a_response_is_not_reported_as_a_rollback() {
+    let (outcome, stored) = switch_over_with(&[Works, LosesResponse]).await;
+    assert_eq!(stored.active_cluster.as_str(), "east");
+    assert_eq!(outcome, "done");
+}
+
+#[tokio::test]
+async fn an_activation_that_never_arrived_is_rolled_back() {
+    let (outcome, stored) = switch_over_with(&[Works, LosesRequest]).await;
+    assert!(stored.active_cluster.as_str() == "west" && !stored.pause.is_on());
+    assert_eq!(outcome, "rolled_back");
+}
+
+#[tokio::test]
+async fn an_activation_that_can_still_commit_is_reported_as_interrupted() {
+    let fates = [&[Works, LosesRequest][..], &[Fails; 500]].concat();
+    assert_eq!(switch_over_with(&fates).await.0, "interrupted");
+}
+
+#[tokio::test]
+async fn a_pause_that_commits_without_a_response_does_not_outlast_the_switchover() {
+    let (outcome, stored) = switch_over_with(&[LosesResponse]).await;
+    assert!(!stored.pause.is_on());
+    assert_eq!(outcome, "rolled_back");
+}
+
+#[tokio::test]
+async fn an_update_that_may_have_moved_the_namespace_has_a_record() {
+    use proto_messages::temporal::api::{
+        replication::v1::NamespaceReplicationConfig, workflowservice::v1::UpdateNamespaceRequest,
+    };
+    simulate();
+    let (west, east, store) = pair(1).await;
+    store.failures.lock().push_back(LosesResponse);
+    let request = UpdateNamespaceRequest {
+        namespace: "ns-00".into(),
+        replication_config: Some(NamespaceReplicationConfig {
+            active_cluster_name: "east".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    west.workflows()
+        .update_namespace(request)
+        .await
+        .unwrap_err();
+    let (_, lines) = printed(&west, "failover list -n ns-00").await;
+    assert!(lines.last().unwrap().contains("interrupted"), "{lines:?}");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_evacuation_does_not_resume_an_operators_plan_of_the_same_shape() {
+    simulate();
+    let (west, east, store) = pair(1).await;
+    *store.failures.lock() = [Works, Fails, Works].repeat(4).into();
+    let create = "plan create --all --from west --to east --continue-on-failure";
+    let plan: Value = serde_json::from_str(printed(&west, create).await.1.last().unwrap()).unwrap();
+    let name = plan["name"].as_str().unwrap();
+    let (_, lines) = printed(&west, &format!("plan run {name}")).await;
+    assert!(lines.last().unwrap().contains("paused"), "{lines:?}");
+
+    let (code, done, _) = evacuate(&west, "--to east").await;
+    assert_eq!(code, 0, "{done:#}");
+    assert_ne!(done["plan"], name);
     stop([west, east]).await;
 }
 

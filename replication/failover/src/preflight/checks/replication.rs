@@ -4,16 +4,16 @@ use std::cmp::Ordering;
 
 use cluster_runtime::terminal::counted;
 use proto_messages::time;
-use proto_replication::meridian::replication::v1::{Verification, verification::State};
+use proto_replication::{
+    LAG_MAX,
+    meridian::replication::v1::{Verification, verification::State},
+};
 use replication_verify::completeness;
 
-use crate::{
-    preflight::{
-        evidence::{Evidence, Side, StoredResults, Streams, TARGET_DATABASE},
-        finding::Finding,
-        names::REPLICATION_DLQ,
-    },
-    switchover::forecast::LAG_MAX,
+use crate::preflight::{
+    evidence::{Evidence, Side, StoredResults, Streams, TARGET_DATABASE},
+    finding::Finding,
+    names::REPLICATION_DLQ,
 };
 
 const RESTORE_RUNBOOK: &str = "Follow docs/runbooks/restored-database.md";

@@ -12,12 +12,21 @@ use proto_replication::meridian::replication::v1::{Verification, verification::S
 use tonic::Status;
 
 use super::*;
-use crate::preflight::evidence::{Probe, Side, StoredResults, Streams};
+use crate::{
+    monitor::{Reached, commits::health_of},
+    preflight::evidence::{Side, StoredResults, Streams},
+};
+
+fn can_commit(side: &Side) -> bool {
+    let release = side.probe.as_ref().unwrap().release.as_ref();
+    health_of(release, &side.facts) == Some(replication_witness_rules::Health::Serving)
+}
 
 fn healthy() -> Evidence {
     let side = |name: &str| Side {
         name: name.into(),
-        probe: Ok(Probe {
+        probe: Ok(Reached {
+            database_id: name.into(),
             release: Some(Release::unannounced(FormatLevel::V2)),
             round_trip: Duration::ZERO,
         }),
@@ -188,7 +197,7 @@ fn a_fault_of_the_active_cluster_is_named_and_does_not_prevent_leaving_it() {
         observe(&mut evidence.source, service, observed);
         assert_eq!(judge(&evidence), (Verdict::Go, state));
         assert_eq!(report(&evidence, true).verdict(), Verdict::Go);
-        assert!(evidence.source.outage().is_none());
+        assert!(can_commit(&evidence.source));
     }
 }
 
@@ -196,12 +205,12 @@ fn a_fault_of_the_active_cluster_is_named_and_does_not_prevent_leaving_it() {
 fn a_cluster_with_a_probe_is_not_down_because_reads_fail() {
     let mut evidence = healthy();
     facts(&mut evidence.source).errors = [(TARGET_DATABASE.into(), "busy".into())].into();
-    assert!(evidence.source.outage().is_none());
+    assert!(can_commit(&evidence.source));
     for side in [&mut evidence.source, &mut evidence.target] {
         side.facts = Err(Status::unavailable("no response"));
-        assert!(side.outage().is_some());
+        assert!(!can_commit(side));
         side.probe.as_mut().unwrap().release = Some(Release::current(""));
-        assert!(side.outage().is_none());
+        assert!(can_commit(side));
     }
     assert_eq!(judge(&evidence), (Verdict::NoGo, StandbyFailing));
 }

@@ -6,6 +6,7 @@ use cluster_audit::Actor;
 use cluster_rpc::origin;
 use cluster_runtime::terminal::shell_option;
 use namespaces::Namespace;
+use proto_failover::meridian::failover::v1::Outcome;
 use proto_ids::ClusterName;
 use proto_messages::temporal::api::{
     replication::v1::NamespaceReplicationConfig,
@@ -14,6 +15,8 @@ use proto_messages::temporal::api::{
 use replication_peer::remotes::{self, Remotes};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
+
+use crate::operation::conclusion::Conclusion;
 
 pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -77,12 +80,13 @@ pub(crate) async fn wait_until_active(
 }
 
 /// Describes a missing confirmation and its remedy.
-pub(crate) fn unconfirmed(namespace: &Namespace, target: &ClusterName, cause: &str) -> String {
-    format!(
+pub(crate) fn unconfirmed(namespace: &Namespace, target: &ClusterName, cause: &str) -> Conclusion {
+    let detail = format!(
         "{target} has not confirmed that it is active ({cause}). Writes can fail until the clusters \
          reconnect. To finish now, run `meridian namespace failover {} {}` with --address set to \
          the target's own frontend",
         shell_option("--namespace", namespace.name.as_str()),
         shell_option("--to", target.as_str())
-    )
+    );
+    Conclusion::new(Outcome::Open, detail)
 }

@@ -1,12 +1,10 @@
-//! Requests a switchover from the active cluster, which may be this one, and records its steps.
+//! Requests a handover from the active cluster, which may be this one, and records its steps.
 
 use std::time::Duration;
 
 use cluster_rpc::origin;
 use futures::TryStreamExt;
-use proto_failover::meridian::failover::v1::{
-    Outcome, RequestSwitchoverRequest, StartOperationRequest,
-};
+use proto_failover::meridian::failover::v1::{RequestSwitchoverRequest, StartOperationRequest};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     SwitchoverProgress, SwitchoverRequest, switchover_progress::Step,
@@ -15,12 +13,15 @@ use proto_services::meridian::replication::v1::replication_extension_service_ser
 use replication_peer::remotes;
 use tonic::{Code, Status, codegen::BoxStream};
 
-use super::journal::{Conclusion, Journal};
 use crate::{
     context::MoveContext,
     extension::switchover::SOURCE_VERSION_HEADER,
+    machine::{
+        announce::{CONFIRMATION_TIMEOUT, unconfirmed},
+        handover::progress,
+    },
+    operation::{conclusion::Conclusion, journal::Journal},
     peer,
-    switchover::announce::{CONFIRMATION_TIMEOUT, unconfirmed},
 };
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,14 +33,15 @@ pub(super) async fn run(
     request: &StartOperationRequest,
     journal: &Journal,
 ) -> Conclusion {
-    let error = match follow(context, request, journal).await {
+    let mut last_step = None;
+    let error = match follow(context, request, journal, &mut last_step).await {
         Ok(conclusion) => return conclusion,
         Err(error) => error,
     };
     let cause = error.message();
     let reject = |detail: String| {
         journal.edit(|operation| operation.rejection_code = error.code().into());
-        Conclusion(Outcome::Refused, detail)
+        Conclusion::refused(detail)
     };
     match error.code() {
         Code::InvalidArgument
@@ -51,17 +53,12 @@ pub(super) async fn run(
             "{} is a Temporal cluster and cannot run a switchover; see docs/guides/migrate-from-temporal.md",
             context.source()
         )),
+        progress::UNDECIDED => Conclusion::interrupted(cause),
         // Once replication has drained, the active cluster proceeds without the link.
-        _ if journal.has_reached(Step::Drain) && !journal.has_reached(Step::Rollback) => {
-            Conclusion(
-                Outcome::Open,
-                unconfirmed(&context.namespace, &context.target, cause),
-            )
+        _ if matches!(last_step, Some(Step::Drain | Step::Flip | Step::Announce)) => {
+            unconfirmed(&context.namespace, &context.target, cause)
         }
-        _ => Conclusion(
-            Outcome::Interrupted,
-            format!("{cause}. Run `meridian namespace describe` to see which cluster is active"),
-        ),
+        _ => Conclusion::interrupted(cause),
     }
 }
 
@@ -69,6 +66,7 @@ async fn follow(
     context: &MoveContext,
     request: &StartOperationRequest,
     journal: &Journal,
+    last_step: &mut Option<Step>,
 ) -> Result<Conclusion, Status> {
     let switchover = SwitchoverRequest {
         namespace: request.namespace.clone(),
@@ -82,16 +80,20 @@ async fn follow(
     let mut messages = peer::within(START_TIMEOUT, source, start(context, switchover)).await?;
     let max_pause = time::duration_from_proto(request.max_pause.as_ref());
     loop {
-        let limit = match journal.has_reached(Step::Hold) && !context.is_here(source) {
-            true => max_pause + CONFIRMATION_TIMEOUT * 2,
-            false => FORECAST_TIMEOUT,
+        let is_paused = last_step.is_some_and(|step| step != Step::Forecast);
+        let limit = if is_paused && !context.is_here(source) {
+            max_pause + CONFIRMATION_TIMEOUT * 2
+        } else {
+            FORECAST_TIMEOUT
         };
-        let progress = peer::within(limit, source, messages.try_next()).await?;
-        let progress =
-            progress.ok_or_else(|| Status::unavailable("the switchover ended without a result"))?;
-        if let Some(conclusion) = journal.add_progress(progress) {
-            return Ok(conclusion);
+        let message = peer::within(limit, source, messages.try_next()).await?;
+        let message =
+            message.ok_or_else(|| Status::unavailable("the switchover ended without a result"))?;
+        journal.add_progress(message.clone());
+        if let Some(result) = &message.result {
+            return Ok(progress::conclusion_of(result, *last_step));
         }
+        *last_step = Some(message.step());
     }
 }
 

@@ -1,0 +1,4 @@
+//! Exhaustive checks of the procedures.
+
+mod handover_model;
+mod paths;

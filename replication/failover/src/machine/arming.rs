@@ -1,0 +1,126 @@
+//! The actions that carry out [`replication_witness_rules::Step::Arm`].
+
+use std::{sync::Arc, time::Duration};
+
+use namespaces::{Namespace, PhaseRecord};
+use proto_ids::mutant::{self, Mutant};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    GetNamespaceRequest, get_namespace_request::Attributes,
+};
+use replication_failover_rules::{Arming, ArmingAction};
+use replication_peer::remotes;
+use replication_witness::{Read, Witness};
+use replication_witness_rules::Register;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    executor::{self, Actions},
+    row::{Change, NamespaceRow},
+    standby::Standby,
+};
+use crate::{local::LocalCluster, operation::conclusion::Conclusion};
+
+/// The standby pulls namespace changes every 300 ms.
+const MERGE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The values of the namespace's register in the witness.
+pub(crate) struct Registers {
+    /// As last read or written.
+    pub current: Read<Register>,
+    pub claim: Register,
+    /// The procedure adds the epoch.
+    pub armed: Register,
+}
+
+struct ArmingActions<'a> {
+    standby: Standby<'a>,
+    witness: &'a Witness,
+    registers: Registers,
+}
+
+pub(crate) async fn run(
+    cluster: &LocalCluster,
+    witness: &Witness,
+    namespace: Arc<Namespace>,
+    mut registers: Registers,
+) -> Result<(), Conclusion> {
+    registers.armed.epoch = cluster.env.random.uuid().simple().to_string();
+    let mut actions = ArmingActions {
+        standby: Standby::of(cluster, &namespace)?,
+        witness,
+        registers,
+    };
+    let mut row = NamespaceRow::new(cluster, namespace, cluster.clusters.current_name());
+    executor::run(Arming, &mut actions, &mut row)
+        .await
+        .into_result()?;
+    tracing::info!(namespace = %row.current().name, standby = %actions.standby.name, "automatic failover is armed");
+    Ok(())
+}
+
+impl Actions<ArmingAction> for ArmingActions<'_> {
+    async fn perform(
+        &mut self,
+        action: ArmingAction,
+        row: &mut NamespaceRow,
+    ) -> Result<(), Conclusion> {
+        match action {
+            ArmingAction::CheckRow => Ok(row.check_protection().await?),
+            ArmingAction::AwaitConfirmation => self.standby.await_confirmation().await,
+            ArmingAction::Compare => {
+                let compared = self.standby.compare().await;
+                self.standby.end().await;
+                compared
+            }
+            ArmingAction::Claim if mutant::is(Mutant::ArmedOnStaleReading) => Ok(()),
+            ArmingAction::Claim => self.replace_register(self.registers.claim.clone()).await,
+            ArmingAction::StoreEpoch => self.store_epoch(row).await,
+            ArmingAction::AwaitEpoch => {
+                let merged = timeout(MERGE_TIMEOUT, self.until_merged(row.current())).await;
+                merged.map_err(|_| Conclusion::refused("the standby has not stored the new epoch"))
+            }
+            ArmingAction::Arm => self.replace_register(self.registers.armed.clone()).await,
+        }
+    }
+}
+
+impl ArmingActions<'_> {
+    async fn replace_register(&mut self, next: Register) -> Result<(), Conclusion> {
+        let written = self.witness.replace(&self.registers.current, next).await?;
+        self.registers.current =
+            written.ok_or_else(|| Conclusion::refused("the register has changed"))?;
+        Ok(())
+    }
+
+    async fn store_epoch(&self, row: &mut NamespaceRow) -> Result<(), Conclusion> {
+        let epoch = &self.registers.armed.epoch;
+        let version = row.current().failover_version;
+        let record = PhaseRecord::guaranteed(version, self.standby.databases.pair(), Some(epoch));
+        row.write(Change::Phase(record)).await?;
+        tracing::info!(namespace = %row.current().name, epoch, "arming automatic failover");
+        Ok(())
+    }
+
+    /// Returns when the standby has the failover version and the epoch of `stored`.
+    async fn until_merged(&self, stored: &Namespace) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let Ok(mut standby) = self.standby.cluster.remotes.admin(&self.standby.name) else {
+                continue;
+            };
+            let attributes = Some(Attributes::Id(stored.id.to_string()));
+            let request = remotes::request(GetNamespaceRequest { attributes });
+            let Ok(response) = standby.get_namespace(request).await else {
+                continue;
+            };
+            let theirs = response.into_inner();
+            let data = theirs.info.unwrap_or_default().data;
+            if theirs.failover_version == stored.failover_version.get()
+                && PhaseRecord::read(&data) == PhaseRecord::read(&stored.data)
+            {
+                return;
+            }
+        }
+    }
+}
