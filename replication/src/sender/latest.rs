@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cluster_core::{MutableState, Task, TaskKind, VersionItem};
 use cluster_shard::{QueuedTask, Shard};
+use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
 use proto_replication::temporal::server::api::replication::v1::{
     ReplicationTask, replication_task::Attributes,
 };
@@ -61,6 +62,13 @@ pub(super) async fn message(
         };
         match hydrate::message(shard, &row, true).await {
             Ok(Some(message)) if ends_branch(&message, last) => return Ok(Some(message)),
+            // A deletion has removed the events, and was interrupted before it removed the run. It
+            // cannot continue while the namespace waits for this row, so a retry would never end.
+            Ok(Some(message))
+                if message.task_type() == ReplicationTaskType::DeleteExecutionTask =>
+            {
+                return Ok(Some(message));
+            }
             Ok(_) => failure = keeps_changing(),
             // The last event may be write-behind state from before responses began to wait.
             Err(stuck @ SourceError::Stuck(_)) => {

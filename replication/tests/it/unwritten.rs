@@ -8,6 +8,7 @@ use cluster_core::{
         workflow_task::TakeOverWorkflowTask,
     },
 };
+use namespaces::{DURABILITY_KEY, PhaseRecord, SyncPhase};
 use proto_messages::temporal::api::{
     enums::v1::EventType, history::v1::history_event::Attributes as Event,
 };
@@ -22,7 +23,7 @@ use crate::{
     losing_side::{deliver, start_attempt},
     reapplying::RUN,
     two_clusters::{continue_as_new, equal, schedule_activity, signals},
-    world::{Cluster, World, key},
+    world::{Cluster, World, key, namespace},
 };
 
 /// West has buffered two signals without request ids, and east has received them.
@@ -263,9 +264,8 @@ async fn a_deletion_is_sent_again_if_a_retried_request_has_followed_it() {
     }
 }
 
-#[tokio::test]
-async fn an_interrupted_deletion_is_sent_as_a_deletion() {
-    simulate();
+/// West has removed the run's events, but not the run.
+async fn with_interrupted_deletion() -> World {
     let world = World::new(1, 1).await;
     let run = key("wf", RUN);
     world.west.start("wf", RUN).await;
@@ -282,7 +282,32 @@ async fn an_interrupted_deletion_is_sent_as_a_deletion() {
     requested.await.unwrap();
     *world.west.faults.deletions_fail.lock() = true;
     shard.delete_run_for_good(&run).await.unwrap_err();
+    world
+}
 
+#[tokio::test]
+async fn an_interrupted_deletion_is_sent_as_a_deletion() {
+    simulate();
+    assert_sends_only_deletions(&with_interrupted_deletion().await).await;
+}
+
+#[tokio::test]
+async fn an_interrupted_deletion_does_not_block_a_synchronous_stream() {
+    simulate();
+    let world = with_interrupted_deletion().await;
+    let mut orders = namespace("west", 1);
+    orders
+        .data
+        .insert(DURABILITY_KEY.into(), "sync:west,east".into());
+    orders
+        .data
+        .extend(PhaseRecord::new(SyncPhase::Enforced, orders.failover_version).to_data());
+    assert!(orders.confirming_standby().is_some());
+    world.west.registry.set(vec![orders]);
+    assert_sends_only_deletions(&world).await;
+}
+
+async fn assert_sends_only_deletions(world: &World) {
     let tasks = Stream::all(&world.west, &world.east).await;
     let mut types: Vec<_> = tasks.iter().map(ReplicationTask::task_type).collect();
     types.dedup();
