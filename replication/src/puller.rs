@@ -51,6 +51,9 @@ const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 const RECONNECT: retry::Policy =
     retry::Policy::exponential(Duration::from_millis(50), Duration::from_secs(5));
 
+/// Limits the attempts at a dead peer while many namespaces change.
+const EARLY_RETRY_MIN: Duration = Duration::from_millis(500);
+
 /// A stream that held this long begins its next pauses from the shortest.
 const HELD_LONG: Duration = Duration::from_secs(10);
 
@@ -279,6 +282,7 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
     let (mut refused, mut saved) = (0_u32, None);
     loop {
         let begun = Instant::now();
+        let synchronous = stream.deps.registry.synchronous();
         let ended = stream.run().await;
         let was_connected = {
             let mut status = stream.status.lock();
@@ -299,7 +303,17 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
         saved = last_task
             .save(&stream.deps.remotes, &stream.key, saved)
             .await;
-        tokio::time::sleep(pauses.next_pause()).await;
+        // A peer that returns changes the phase of its synchronous namespaces, and a switchover to it
+        // can follow within a second. Its writes then wait for this stream, so the backoff ends early.
+        let registry = &stream.deps.registry;
+        let is_needed = async {
+            tokio::time::sleep(EARLY_RETRY_MIN).await;
+            let mut changes = registry.watch();
+            while Arc::ptr_eq(&synchronous, &registry.synchronous()) {
+                changed(&mut changes).await;
+            }
+        };
+        let _ = tokio::time::timeout(pauses.next_pause(), is_needed).await;
     }
 }
 
