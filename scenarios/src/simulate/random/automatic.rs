@@ -89,9 +89,9 @@ impl Episode {
         let ms = self.latency_ms;
         let latency = (0 < ms).then(|| format!(r#"do = "delay", by = "{ms}ms""#));
         let heal = r#"do = "heal""#.to_owned();
-        let mut steps = Vec::from_iter(latency.clone());
+        let mut steps = Vec::new();
         let mut repairs = vec![heal.clone()];
-        repairs.extend(latency);
+        repairs.extend(latency.clone());
         if self
             .faults
             .iter()
@@ -101,6 +101,8 @@ impl Episode {
             steps.push(r#"do = "witness", fault = "backup""#.to_owned());
             steps.push(run(2_000) + ", calm = true");
         }
+        // After the calm run, which waits for a moment at which no write is in flight.
+        steps.extend(latency);
         let mut stopped = Vec::new();
         for &(fault, cluster, run_ms) in &self.faults {
             let on_cluster = |action: &str| format!(r#"do = "{action}", cluster = "{cluster}""#);
