@@ -283,7 +283,7 @@ impl FailoverService for Failovers {
         let last = operations.get(size - 1);
         Ok(Response::new(ListOperationsResponse {
             next_page_token: last.map(|last| last.id.clone()).unwrap_or_default(),
-            operations,
+            operations: unrecorded::without_superseded(&operations),
         }))
     }
 

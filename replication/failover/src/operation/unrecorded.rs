@@ -190,7 +190,28 @@ async fn record(
     Ok(())
 }
 
+/// Omits each derived record whose failover also has its coordinator's record, which arrives late if
+/// the target was down. The derived one stays stored, because the ledger refers to it.
+pub(crate) fn without_superseded(operations: &[Operation]) -> Vec<Operation> {
+    let is_superseded = |derived: &Operation| {
+        let version = derived.failover_version;
+        let time = time::from_proto(&derived.start_time.unwrap_or_default());
+        let is_original =
+            |other: &Operation| other.failover_version == version && other.id != derived.id;
+        derived.id == derived_id(time, version) && operations.iter().any(is_original)
+    };
+    operations
+        .iter()
+        .filter(|operation| !is_superseded(operation))
+        .cloned()
+        .collect()
+}
+
 /// The id depends only on the namespace's row, so every frontend stores the same record.
+fn derived_id(time: Timestamp, version: i64) -> String {
+    new_id(time, version.unsigned_abs())
+}
+
 fn reconstruct(
     deps: &UnrecordedDeps,
     namespace: &Namespace,
@@ -200,7 +221,7 @@ fn reconstruct(
     let clusters = &deps.clusters;
     let here = clusters.current_name().to_string();
     Operation {
-        id: new_id(forced.time, forced.version.get().unsigned_abs()),
+        id: derived_id(forced.time, forced.version.get()),
         namespace_id: namespace.id.to_string(),
         request: Some(StartOperationRequest {
             namespace: namespace.name.to_string(),

@@ -1,6 +1,8 @@
 //! Every forced failover has a record and a loss window, until its retention ends.
 
 use namespaces::rules::{Expected, Transition, Update};
+use proto_failover::meridian::failover::v1::{CopyOperationRequest, Operation};
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
 use scenarios_sim::test_env::simulate;
 
@@ -51,6 +53,26 @@ async fn a_failover_whose_coordinator_died_gets_its_record_and_its_window() {
     assert!(failover["loss_window"].is_object(), "{failover:#}");
     let operations = expect(&east, 0, "failover list").await;
     assert_eq!(operations[0]["id"], failover["operation_id"]);
+
+    // A coordinator that was only cut off delivers its own record later.
+    let orders = east.node.manager().get(&"orders".into()).await.unwrap();
+    let operation = Operation {
+        id: "0000000000100000001".into(),
+        namespace_id: orders.id.to_string(),
+        coordinator: "west".into(),
+        failover_version: orders.failover_version.get(),
+        ..Default::default()
+    };
+    let copy = CopyOperationRequest {
+        operation: Some(operation.clone()),
+    };
+    FailoverServiceClient::new(east.channel.clone())
+        .copy_operation(copy)
+        .await
+        .unwrap();
+    let listed = expect(&east, 0, "failover list").await;
+    assert_eq!(listed.as_array().unwrap().len(), 1, "{listed:#}");
+    assert_eq!(listed[0]["id"], operation.id);
     stop([east]).await;
 }
 
