@@ -221,7 +221,7 @@ fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
     let line = if report.unconfirmed {
         let pause = match report.pause_ms {
             ms @ 1.. if report.is_still_paused => {
-                format!("writes have been paused for {ms} ms so far; ")
+                format!("writes were paused for at least {ms} ms; ")
             }
             _ => String::new(),
         };

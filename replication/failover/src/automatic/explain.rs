@@ -21,6 +21,17 @@ pub(super) fn silent_standby(member: &Member, error: &Status, step: &Step) -> St
     }
 }
 
+/// For a standby that will not take over from a cluster whose heartbeat has stopped.
+pub(super) fn silent_active_cluster(member: &Member) -> String {
+    format!(
+        "The heartbeat of {} has stopped, so the namespace may be down. If that cluster is lost, run \
+         `meridian namespace failover {} {}`",
+        member.peer,
+        shell_option("--namespace", member.namespace.name.as_str()),
+        shell_option("--to", member.here.as_str())
+    )
+}
+
 /// `row` and `serving` belong to the cluster that has met the obstacle.
 pub(super) fn obstacle(
     obstacle: Obstacle,

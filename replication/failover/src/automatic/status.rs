@@ -123,6 +123,28 @@ impl Assessment {
     }
 
     fn describe(&self, member: &Member) -> AutomaticFailover {
+        let mut entry = self.describe_protection(member);
+        // These states otherwise read as if the active cluster were serving.
+        let waits = matches!(
+            entry.state(),
+            AutomaticState::Alone | AutomaticState::Suspended
+        );
+        if let Ok(reading) = &self.reading
+            && let Some(heartbeat) = reading.peer_heartbeat(member)
+            && waits
+            && !member.is_active()
+            && !reading.is_recent(&heartbeat)
+        {
+            entry.detail = format!(
+                "{}. {}",
+                entry.detail,
+                explain::silent_active_cluster(member)
+            );
+        }
+        entry
+    }
+
+    fn describe_protection(&self, member: &Member) -> AutomaticFailover {
         let (state, detail) = if member.phase == SyncPhase::CatchingUp {
             let standby = member.standby();
             let detail = format!("writes do not wait for {standby} until it has caught up");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster_audit::Actor;
 use cluster_rpc::origin;
 use cluster_runtime::terminal::shell_option;
-use namespaces::Namespace;
+use namespaces::{Manager, Namespace};
 use proto_failover::meridian::failover::v1::Outcome;
 use proto_ids::ClusterName;
 use proto_messages::temporal::api::{
@@ -77,6 +77,26 @@ pub(crate) async fn wait_until_active(
         }
     };
     timeout(CONFIRMATION_TIMEOUT, poll).await.map_err(|_| cause)
+}
+
+/// Returns when a forced or automatic failover has replaced the active cluster of `changed`. That
+/// ends the write pause, and the remedy of [`unconfirmed`] would undo it.
+pub(super) async fn until_replaced(manager: &Manager, changed: &Namespace) -> Conclusion {
+    let target = &changed.active_cluster;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        if let Ok(stored) = manager.get_by_id(&changed.id).await
+            && changed.failover_version < stored.rewind_version
+            && stored.active_cluster != *target
+        {
+            let detail = format!(
+                "{target} did not confirm that it is active, and another failover has since made {} \
+                 active; see `meridian failover list`",
+                stored.active_cluster
+            );
+            return Conclusion::new(Outcome::Open, detail);
+        }
+    }
 }
 
 /// Describes a missing confirmation and its remedy.

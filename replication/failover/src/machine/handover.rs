@@ -216,14 +216,20 @@ impl Handover {
         let version = changed.failover_version;
         let detail = format!("failover version {version}: the active cluster is now {to}");
         self.progress.report(Step::Flip, detail).await;
-        let announced = announce::announce(&self.cluster.remotes, &self.actor, changed).await;
+        let announced = tokio::select! {
+            biased;
+            result = announce::announce(&self.cluster.remotes, &self.actor, changed) => {
+                result.map_err(|error| announce::unconfirmed(changed, to, error.message()))
+            }
+            replaced = announce::until_replaced(&self.cluster.manager, changed) => Err(replaced),
+        };
         self.write_pause().ended = Some(Instant::now());
         let detail = match &announced {
             Ok(()) => format!("both clusters confirmed the change; calls are forwarded to {to}"),
             Err(_) => format!("{to} has not confirmed the change"),
         };
         self.progress.report(Step::Announce, detail).await;
-        announced.map_err(|error| announce::unconfirmed(changed, to, error.message()))
+        announced
     }
 }
 
