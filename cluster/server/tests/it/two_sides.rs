@@ -4,6 +4,7 @@ mod clusters;
 mod deployments;
 mod endpoints;
 mod large_runs;
+mod late_deletion;
 mod ledger;
 mod losing_side;
 mod nexus;

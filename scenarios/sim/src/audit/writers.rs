@@ -1,6 +1,6 @@
 //! One writer per namespace and failover version: the cluster that the version belongs to.
 
-use proto_ids::FailoverVersion;
+use proto_ids::{FailoverVersion, RunKey};
 
 use super::Stored;
 
@@ -29,6 +29,7 @@ pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
                     && owner.cluster.name != here
                     && !owner.cluster.is_incomplete
                     && owner.run(&run.key).is_some()
+                    && !was_deleted_and_resent(owner, &run.key)
                     && !owner.has(&run.key, item.event_id, item.version)
                 {
                     faults.push(format!(
@@ -40,4 +41,9 @@ pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
         }
     }
     faults
+}
+
+/// The deletion erased the owner's own events. They return batch by batch, if they return at all.
+fn was_deleted_and_resent(owner: &Stored<'_>, run: &RunKey) -> bool {
+    owner.deleted.contains(run)
 }

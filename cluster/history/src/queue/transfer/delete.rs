@@ -41,6 +41,12 @@ pub async fn requested(
             Outcome::Done => {}
             outcome => return outcome,
         }
+    } else {
+        match is_superseded(shard, task).await {
+            Ok(true) => return Outcome::Done,
+            Ok(false) => {}
+            Err(error) => return after_read(error),
+        }
     }
     let removal = shard.begin_removal();
     let outcome = remove(shard, &task.run, Cause::Asked).await;
@@ -52,6 +58,18 @@ pub async fn requested(
         removal.finish_with_loss();
     }
     outcome
+}
+
+/// Whether a later active cluster has continued the run since the request. That cluster keeps the
+/// run, so a standby that removed it would be missing confirmed writes until they were resent.
+async fn is_superseded(shard: &Shard, task: &QueuedTask) -> Result<bool, ReadError> {
+    let requested_under = task.task.version;
+    if shard.read(&task.run, MutableState::last_version).await? <= requested_under {
+        return Ok(false);
+    }
+    // A removal that has stored its tombstone may have erased events already, so it must finish.
+    let tombstone = shard.deleted_under(&task.run.run_id).await;
+    Ok(tombstone.map_err(ReadError::Shard)? < Some(requested_under))
 }
 
 /// Another cluster acknowledged the deletion. A standby waits for that cluster to carry it out,
