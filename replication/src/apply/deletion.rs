@@ -74,6 +74,9 @@ impl Applier {
         if let Some(removal) = removal {
             // The active cluster's stored verification result may still count this copy.
             removal.finish_with_loss();
+            if mutant::is(Mutant::KeptRunNotResent) {
+                return Ok(Outcome::Applied);
+            }
             // A third cluster may have received the active cluster's resent copy before the deletion.
             let resend = self.request_resend(at, &at.namespace.active_cluster, key);
             let requested = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, resend);

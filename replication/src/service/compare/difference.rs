@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use cluster_core::{BranchDigest, MutableState, VersionHistory, VersionItem};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::{StreamExt, TryStreamExt, stream};
-use proto_ids::{FailoverVersion, FormatLevel, NamespaceId, RunKey, ShardId};
+use proto_ids::{
+    FailoverVersion, FormatLevel, NamespaceId, RunKey, ShardId,
+    mutant::{self, Mutant},
+};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 use proto_replication::meridian::replication::v1::{
     CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
@@ -155,7 +158,9 @@ impl Comparison<'_> {
         let Some(last) = self.their_items.last() else {
             return Ok(());
         };
-        if self.shard.is_held(&self.key.namespace_id) {
+        // This repair would hide the mutant from the checkers.
+        if self.shard.is_held(&self.key.namespace_id) || mutant::is(Mutant::EarlyDeletionForgotten)
+        {
             return Ok(());
         }
         match self.shard.deleted_under(&self.key.run_id).await? {
