@@ -9,6 +9,8 @@ use tokio::{
     net::{TcpListener, TcpStream, UdpSocket},
 };
 
+mod staggered;
+
 /// Bytes in both directions, each in order.
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -22,7 +24,7 @@ pub trait Network: Send + Sync + 'static {
     /// Opens a port for connections; 0 lets the system choose one.
     fn listen(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listening>>>;
 
-    /// Connects to `host:port`. A name is looked up each time.
+    /// Connects to `host:port`. A name is looked up each time, and any of its addresses will do.
     fn connect<'a>(&'a self, to: &'a str) -> BoxFuture<'a, io::Result<Socket>>;
 
     /// Opens a port for datagrams; 0 lets the system choose one.
@@ -73,7 +75,10 @@ impl Network for SystemNetwork {
     }
 
     fn connect<'a>(&'a self, to: &'a str) -> BoxFuture<'a, io::Result<Socket>> {
-        Box::pin(async move { undelayed(TcpStream::connect(to).await?) })
+        Box::pin(async move {
+            let addresses = tokio::net::lookup_host(to).await?.collect();
+            undelayed(staggered::first_success(addresses, TcpStream::connect).await?)
+        })
     }
 
     fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
