@@ -50,6 +50,8 @@ pub static SETTINGS: &[&dyn AnyKey] = &[&ADDRESS, &KEY_PREFIX, &USER, &PASSWORD_
 
 /// Covers a TLS handshake and a commit across regions.
 const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Leaves a round trip of the call's time.
+const RENEWAL_TIMEOUT: Duration = Duration::from_millis(1_100);
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) struct Client {
@@ -59,7 +61,15 @@ pub(crate) struct Client {
     default_address: String,
     /// Selects the member.
     failures: AtomicUsize,
-    token: Mutex<Option<AsciiMetadataValue>>,
+    token: Mutex<Token>,
+}
+
+/// The result of the last login.
+#[derive(Clone, Default)]
+struct Token {
+    value: Option<AsciiMetadataValue>,
+    /// A call has failed since.
+    is_suspect: bool,
 }
 
 impl Client {
@@ -69,7 +79,7 @@ impl Client {
             channels,
             default_address,
             failures: AtomicUsize::new(0),
-            token: Mutex::new(None),
+            token: Mutex::default(),
         }
     }
 
@@ -109,7 +119,7 @@ impl Client {
                     return Ok(response);
                 }
                 if matches!(error.code(), Code::Unauthenticated | Code::InvalidArgument) {
-                    self.token.lock().take();
+                    self.token.lock().value = None;
                 }
                 explain(&error)
             }
@@ -119,6 +129,9 @@ impl Client {
                 format!("no response within {} s", CALL_TIMEOUT.as_secs_f64())
             }
         };
+        // A stale token can cause any failure. It names the Raft index of its login, and a new etcd
+        // holds each call until its log reaches that index.
+        self.token.lock().is_suspect = true;
         (self.failures).store(failures.wrapping_add(1), Ordering::Relaxed);
         Err(WitnessError::Unavailable {
             member: member.to_owned(),
@@ -142,10 +155,30 @@ impl Client {
     }
 
     async fn token(&self, channel: &Channel) -> Result<Option<AsciiMetadataValue>, Status> {
-        let (name, cached) = (self.settings.get(&USER), self.token.lock().clone());
-        if name.is_empty() || cached.is_some() {
-            return Ok(cached.filter(|_| !name.is_empty()));
+        let name = self.settings.get(&USER);
+        if name.is_empty() {
+            return Ok(None);
         }
+        let cached = self.token.lock().clone();
+        let Some(token) = cached.value else {
+            return self.log_in(channel, name).await;
+        };
+        if !cached.is_suspect {
+            return Ok(Some(token));
+        }
+        // A login needs a quorum. During an election the old token still serves the reads that keep
+        // a session alive, so it is kept until a login succeeds.
+        match timeout(RENEWAL_TIMEOUT, self.log_in(channel, name)).await {
+            Ok(Ok(renewed)) => Ok(renewed),
+            Ok(Err(_)) | Err(_) => Ok(Some(token)),
+        }
+    }
+
+    async fn log_in(
+        &self,
+        channel: &Channel,
+        name: String,
+    ) -> Result<Option<AsciiMetadataValue>, Status> {
         let file = self.settings.get(&PASSWORD_FILE);
         let password = tokio::fs::read_to_string(&file).await.map_err(|error| {
             Status::failed_precondition(format!(
@@ -155,11 +188,19 @@ impl Client {
         })?;
         let password = password.trim_end_matches(['\r', '\n']).to_owned();
         let request = Request::new(AuthenticateRequest { name, password });
-        let response: AuthenticateResponse =
-            unary(channel.clone(), wire::AUTHENTICATE, request).await?;
-        let token = response.token.parse().ok();
-        self.token.lock().clone_from(&token);
-        Ok(token)
+        let value =
+            match unary::<_, AuthenticateResponse>(channel.clone(), wire::AUTHENTICATE, request)
+                .await
+            {
+                Ok(response) => response.token.parse().ok(),
+                Err(error) if error.message().contains("authentication is not enabled") => None,
+                Err(error) => return Err(error),
+            };
+        *self.token.lock() = Token {
+            value: value.clone(),
+            is_suspect: false,
+        };
+        Ok(value)
     }
 }
 
