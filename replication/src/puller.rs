@@ -48,14 +48,15 @@ use transport::Transport;
 /// How often wanted and actual streams are compared, without a reason to.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 
-const RECONNECT: retry::Policy =
-    retry::Policy::exponential(Duration::from_millis(50), Duration::from_secs(5));
+const RECONNECT_MIN: Duration = Duration::from_millis(50);
+const RECONNECT: retry::Policy = retry::Policy::exponential(RECONNECT_MIN, Duration::from_secs(5));
 
 /// Limits the attempts at a dead peer while many namespaces change.
 const EARLY_RETRY_MIN: Duration = Duration::from_millis(500);
 
-/// A stream that held this long begins its next pauses from the shortest.
-const HELD_LONG: Duration = Duration::from_secs(10);
+/// A connected stream that lasted this long has worked, so its backoff starts over. One that fails on
+/// its first message must still back off.
+const WORKED_AFTER: Duration = Duration::from_millis(500);
 
 /// A handle on the pullers of this host. Cheap to clone.
 #[derive(Clone)]
@@ -289,7 +290,8 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
             status.last_error = Some(ended.to_string());
             std::mem::take(&mut status.connected)
         };
-        if begun.elapsed() > HELD_LONG || matches!(ended, stream::Ended::Recycled) {
+        let lasted = begun.elapsed();
+        if (was_connected && WORKED_AFTER <= lasted) || matches!(ended, stream::Ended::Recycled) {
             pauses.reset();
         }
         refused = if was_connected { 0 } else { refused + 1 };
@@ -313,7 +315,12 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
                 changed(&mut changes).await;
             }
         };
-        let _ = tokio::time::timeout(pauses.next_pause(), is_needed).await;
+        // An attempt that waited for a silent peer has already served as a backoff.
+        let pause = pauses
+            .next_pause()
+            .saturating_sub(lasted)
+            .max(RECONNECT_MIN);
+        let _ = tokio::time::timeout(pause, is_needed).await;
     }
 }
 

@@ -76,9 +76,12 @@ impl PeerVersions for RemoteFrontends {
         cluster: &ClusterName,
         id: &NamespaceId,
     ) -> Option<FailoverVersion> {
-        let channel = self
-            .channels
-            .get(self.clusters.get(cluster)?.address.as_str());
+        let known = self.clusters.get(cluster)?;
+        // Responses of synchronous namespaces wait for this call. A Temporal cluster has no release.
+        let channel = match known.release {
+            Some(_) => self.channels.watched().get(known.address.as_str()),
+            None => self.channels.get(known.address.as_str()),
+        };
         let client = AdminServiceClient::new(channel.ok()?);
         let mut client = client.metadata(self.token.headers().ok()?);
         let request = GetNamespaceRequest {

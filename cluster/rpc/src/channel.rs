@@ -72,6 +72,8 @@ pub struct ChannelOptions {
     pub ping_every: Duration,
     /// A ping unanswered for this long ends the connection.
     pub ping_timeout: Duration,
+    /// Replaces `ping_every` in [`Channels::watched`], where a ping may take twice as long.
+    pub watched_ping_every: Duration,
     /// HTTP/2 windows for streams and connections; `None` for the defaults of HTTP/2.
     pub window_bytes: Option<u32>,
     /// The connections to one host over which its links are spread.
@@ -83,13 +85,22 @@ pub struct ChannelOptions {
 
 /// A pool of channels. Cheap to clone.
 #[derive(Clone)]
-pub struct Channels(Arc<ChannelsInner>);
+pub struct Channels {
+    pool: Arc<ChannelsInner>,
+    pings: Pings,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Pings {
+    Usual,
+    Frequent,
+}
 
 struct ChannelsInner {
     web: WebClient,
     security: Security,
     options: ChannelOptions,
-    open: RwLock<HashMap<(Address, Traffic, usize), Lease>>,
+    open: RwLock<HashMap<(Address, Traffic, usize, Pings), Lease>>,
 }
 
 /// Kinds of calls that never share a connection, so that none waits behind another.
@@ -154,6 +165,7 @@ impl ChannelOptions {
             connect_timeout: Duration::from_secs(2),
             ping_every: Duration::from_secs(5),
             ping_timeout: Duration::from_secs(3),
+            watched_ping_every: Duration::from_secs(1),
             window_bytes: Some(4 * 1024 * 1024),
             connections: 1,
             is_simulated: false,
@@ -166,6 +178,7 @@ impl ChannelOptions {
             connect_timeout: Duration::from_secs(5),
             ping_every: Duration::from_secs(15),
             ping_timeout: Duration::from_secs(10),
+            watched_ping_every: Duration::from_secs(1),
             window_bytes: Some(16 * 1024 * 1024),
             connections: 1,
             is_simulated: false,
@@ -181,12 +194,26 @@ impl Channels {
 
     /// An empty pool whose connections use the client's network and its proxy for HTTPS.
     pub fn through(web: WebClient, security: Security, options: ChannelOptions) -> Self {
-        Self(Arc::new(ChannelsInner {
+        let pool = Arc::new(ChannelsInner {
             web,
             security,
             options,
             open: RwLock::default(),
-        }))
+        });
+        Self {
+            pool,
+            pings: Pings::Usual,
+        }
+    }
+
+    /// The same pool, with separate connections whose loss is noticed within seconds. Use it only for
+    /// Meridian's own servers, because others close a connection that pings so often.
+    #[must_use]
+    pub fn watched(&self) -> Self {
+        Self {
+            pool: self.pool.clone(),
+            pings: Pings::Frequent,
+        }
     }
 
     /// The control channel to this address. It connects at its first use, and again whenever it must.
@@ -196,9 +223,9 @@ impl Channels {
 
     /// Takes a place on the first connection for this traffic that has room, or on a new one.
     pub fn lease(&self, to: impl Into<Address>, traffic: Traffic) -> Result<Lease, Status> {
-        let mut key = (to.into(), traffic, 0);
+        let mut key = (to.into(), traffic, 0, self.pings);
         {
-            let open = self.0.open.read();
+            let open = self.pool.open.read();
             while let Some(lease) = open.get(&key) {
                 if !lease.is_full() {
                     return Ok(lease.clone());
@@ -211,16 +238,16 @@ impl Channels {
 
     /// Takes a place on one particular connection for this traffic.
     pub(crate) fn nth(&self, to: Address, traffic: Traffic, nth: usize) -> Result<Lease, Status> {
-        let key = (to, traffic, nth);
-        if let Some(lease) = self.0.open.read().get(&key) {
+        let key = (to, traffic, nth, self.pings);
+        if let Some(lease) = self.pool.open.read().get(&key) {
             return Ok(lease.clone());
         }
-        let made = Lease(Arc::new(self.0.channel(&key.0)?));
-        Ok(self.0.open.write().entry(key).or_insert(made).clone())
+        let made = Lease(Arc::new(self.pool.channel(&key.0, self.pings)?));
+        Ok(self.pool.open.write().entry(key).or_insert(made).clone())
     }
 
     pub(crate) fn connections(&self) -> usize {
-        self.0.options.connections.max(1)
+        self.pool.options.connections.max(1)
     }
 
     /// Sends a request that is not gRPC to this address, secured as channels are, and reads the whole answer.
@@ -230,13 +257,13 @@ impl Channels {
         request: http::Request<Bytes>,
     ) -> Result<http::Response<Bytes>, WebError> {
         if self
-            .0
+            .pool
             .security
             .tls_for(request.uri().host().unwrap_or_default())?
             .is_none()
         {
             // Without TLS there is no way to agree on HTTP/2.
-            return self.0.web.call(request).await;
+            return self.pool.web.call(request).await;
         }
         let request = request.map(|body| tonic::body::Body::new(Full::new(body)));
         let lease = self.lease(to, Traffic::Forwarded)?;
@@ -250,7 +277,7 @@ impl Channels {
     /// Closes the channels to this address once they are not in use, for a peer that has gone or moved.
     pub fn forget(&self, to: impl Into<Address>) {
         let to = to.into();
-        self.0
+        self.pool
             .open
             .write()
             .retain(|(address, ..), _| *address != to);
@@ -258,7 +285,7 @@ impl Channels {
 }
 
 impl ChannelsInner {
-    fn channel(&self, to: &Address) -> Result<Channel, Status> {
+    fn channel(&self, to: &Address, pings: Pings) -> Result<Channel, Status> {
         let bad = |e: &dyn fmt::Display| {
             status::invalid_argument(format!("invalid address {to}: {e}; it must be host:port"))
         };
@@ -267,10 +294,17 @@ impl ChannelsInner {
         if host.is_empty() || endpoint.uri().port().is_none() {
             return Err(bad(&"host or port is missing"));
         }
+        let (ping_every, ping_timeout) = match pings {
+            Pings::Usual => (self.options.ping_every, self.options.ping_timeout),
+            Pings::Frequent => (
+                self.options.watched_ping_every,
+                2 * self.options.watched_ping_every,
+            ),
+        };
         let endpoint = endpoint
             .connect_timeout(self.options.connect_timeout)
-            .http2_keep_alive_interval(self.options.ping_every)
-            .keep_alive_timeout(self.options.ping_timeout)
+            .http2_keep_alive_interval(ping_every)
+            .keep_alive_timeout(ping_timeout)
             .keep_alive_while_idle(true)
             .initial_stream_window_size(self.options.window_bytes)
             .initial_connection_window_size(self.options.window_bytes);
@@ -323,7 +357,7 @@ async fn connect(
 
 impl fmt::Debug for Channels {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Channels({} open)", self.0.open.read().len())
+        write!(f, "Channels({} open)", self.pool.open.read().len())
     }
 }
 

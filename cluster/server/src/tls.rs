@@ -11,7 +11,7 @@ use anyhow::Context;
 use certs::{ClientAuth, ClientTls, Identity, Pem, Protocols, ServerTls, Source, Store};
 use cluster_rpc::{ChannelOptions, Channels, Security, web::WebClient};
 use cluster_runtime::{
-    Env,
+    Env, Settings,
     task::{TaskKind, Tasks},
     telemetry::Metrics,
 };
@@ -203,7 +203,12 @@ impl Certificates {
     }
 
     /// Channels to other clusters, each as its host's trust demands.
-    pub(crate) fn remote_channels(&self, env: &Env, web: WebClient) -> Channels {
+    pub(crate) fn remote_channels(
+        &self,
+        env: &Env,
+        settings: &Settings,
+        web: WebClient,
+    ) -> Channels {
         let mut hosts: HashMap<String, Security> = self.remotes.clone().into_iter().collect();
         let otherwise = match hosts.remove(ANY) {
             Some(any) => any,
@@ -220,6 +225,7 @@ impl Certificates {
             Security::ByHost { hosts, otherwise },
             ChannelOptions {
                 is_simulated: env.is_simulated,
+                watched_ping_every: replication_peer::remotes::ping_interval(settings),
                 ..ChannelOptions::between_clusters()
             },
         )

@@ -30,4 +30,5 @@ pub mod wire;
 pub mod write_sample;
 
 /// The live settings of this crate.
-pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[&remotes::SEPARATE_FLAG];
+pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] =
+    &[&remotes::SEPARATE_FLAG, &remotes::PING_INTERVAL];

@@ -32,6 +32,19 @@ pub(crate) static SEPARATE_FLAG: Key<bool> = Key::new(
     "Whether replication with a cluster can be disabled separately from its connection.",
 );
 
+pub(crate) static PING_INTERVAL: Key<Duration> = Key::new(
+    "system.remoteClusterPingInterval",
+    Duration::from_secs(1),
+    "How long a connection to another Meridian cluster may be silent before it is pinged, from 1s to 1m. It is reopened if the ping takes twice as long. Raise it for a proxy that limits pings, or for round trips of over a second. Read when the host starts.",
+);
+
+/// Returns the interval of pings between Meridian clusters.
+pub fn ping_interval(settings: &Settings) -> Duration {
+    settings
+        .get(&PING_INTERVAL)
+        .clamp(Duration::from_secs(1), Duration::from_secs(60))
+}
+
 /// Header with the cluster id (UUID) of the client's store.
 pub const CLIENT_STORE: &str = "meridian-client-cluster-uuid";
 
@@ -202,7 +215,12 @@ impl Remotes {
                  `meridian cluster list`"
             ))
         })?;
-        (self.channels)(&known.address).lease(known.address.as_str(), traffic)
+        let mut channels = (self.channels)(&known.address);
+        // Synchronous writes wait for these connections. A Temporal cluster has no release.
+        if known.release.is_some() {
+            channels = channels.watched();
+        }
+        channels.lease(known.address.as_str(), traffic)
     }
 }
 

@@ -183,7 +183,7 @@ impl NodeContext {
             true => web.clone(),
             false => WebClient::new(env.network.clone()),
         };
-        let remote_channels = certificates.remote_channels(&env, to_remotes);
+        let remote_channels = certificates.remote_channels(&env, &settings, to_remotes);
         let default_witness = default_witness.map(|at| at.to_string()).unwrap_or_default();
         let witness = Witness::new(settings.clone(), remote_channels.clone(), default_witness);
         manager.set_witness(Arc::new(witness.clone()));
