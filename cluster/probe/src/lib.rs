@@ -185,7 +185,7 @@ impl Probe {
                 biased;
                 Some(_) = rounds.next() => {}
                 _ = ticks.tick() => {
-                    self.with_services(Service::begin_round);
+                    self.with_services(|service| service.begin_round(Instant::now()));
                     rounds.push(timeout(FAILED_AFTER, self.ask_all()));
                 }
             }

@@ -17,6 +17,9 @@ const SLOW_AFTER: Duration = Duration::from_millis(2_500);
 pub(crate) const FAILED_AFTER: Duration = Duration::from_secs(4);
 /// It must also have missed this many rounds. A frontend that was itself frozen has started none.
 const ROUNDS_MIN: u32 = 3;
+/// Shards that stay unserved for this many rounds are an outage. The other hosts need about half of
+/// that time to take the shards of a failed host.
+const UNSERVED_ROUNDS_MAX: u32 = 10;
 
 /// A history host does not commit again if its last commit is this recent.
 const RECENT: Duration = Duration::from_millis(500);
@@ -75,6 +78,7 @@ pub(crate) struct Service {
     /// The latest work of any host, including those that have left.
     any: Work,
     hosts: BTreeMap<String, Host>,
+    unserved: Option<Unserved>,
     /// Since when some host has reported each namespace as unconfirmed.
     pub(crate) unconfirmed: BTreeMap<String, Instant>,
 }
@@ -84,6 +88,15 @@ struct Work {
     /// The last work, or the beginning of the observation.
     at: Instant,
     /// The rounds that have started since.
+    rounds: u32,
+}
+
+/// A period in which some shards have had no working owner.
+#[derive(Clone, Copy)]
+struct Unserved {
+    /// The fewest such shards in the period.
+    shards: u32,
+    /// The rounds since that number last fell.
     rounds: u32,
 }
 
@@ -118,6 +131,7 @@ impl Service {
             name,
             any: Work { at: now, rounds: 0 },
             hosts: BTreeMap::new(),
+            unserved: None,
             unconfirmed: BTreeMap::new(),
         }
     }
@@ -129,8 +143,17 @@ impl Service {
         responses.find_map(|response| response.visibility_fault.clone())
     }
 
-    /// Follows the ring.
+    /// Follows the ring. `ids` are sorted.
     pub(crate) fn set_hosts(&mut self, ids: &[&str], now: Instant) {
+        if !self
+            .hosts
+            .keys()
+            .map(String::as_str)
+            .eq(ids.iter().copied())
+        {
+            // Shards move with the ring, so others may be unserved now, as in a rolling restart.
+            self.unserved = None;
+        }
         self.hosts.retain(|id, _| ids.contains(&id.as_str()));
         for id in ids {
             let work = Work { at: now, rounds: 0 };
@@ -139,7 +162,15 @@ impl Service {
         }
     }
 
-    pub(crate) fn begin_round(&mut self) {
+    pub(crate) fn begin_round(&mut self, now: Instant) {
+        self.unserved = match (self.unserved_shards(now), self.unserved) {
+            (0, _) => None,
+            (shards, Some(period)) if period.shards <= shards => Some(Unserved {
+                rounds: period.rounds.saturating_add(1),
+                ..period
+            }),
+            (shards, _) => Some(Unserved { shards, rounds: 0 }),
+        };
         let hosts = self.hosts.values_mut().map(|host| &mut host.work);
         for work in hosts.chain([&mut self.any]) {
             work.rounds = work.rounds.saturating_add(1);
@@ -169,13 +200,19 @@ impl Service {
         self.unconfirmed = ids.map(since).collect();
     }
 
-    /// A host reports missing shards only after it has noticed that their owner left the ring.
-    fn unowned_shards(&self) -> u32 {
-        let responses =
-            (self.hosts.values()).filter_map(|host| host.last.as_ref()?.1.as_ref().ok());
-        let count = responses.clone().map(|response| response.shard_count).min();
-        let owned = responses.map(|response| response.owned_shards);
-        owned.fold(count.unwrap_or(0), u32::saturating_sub)
+    /// Counts the shards without a working owner. The hosts' faults do not show all of them: a host
+    /// reports missing shards only after it has noticed that their owner left the ring.
+    fn unserved_shards(&self, now: Instant) -> u32 {
+        let responses = self.hosts.values().filter_map(Host::response);
+        let count = responses.map(|response| response.shard_count).min();
+        let working = self
+            .hosts
+            .values()
+            .filter(|host| !host.work.has_stopped(now));
+        let served = working
+            .filter_map(Host::response)
+            .map(|response| response.owned_shards);
+        served.fold(count.unwrap_or(0), u32::saturating_sub)
     }
 
     /// With `since`, a host that has not worked since then is degraded.
@@ -197,11 +234,17 @@ impl Service {
             Some((ServingState::Serving, _)) => (ServingState::Serving, String::new()),
             Some(worst) => worst,
         };
-        if let unowned @ 1.. = self.unowned_shards()
-            && state < ServingState::Degraded
-        {
-            state = ServingState::Degraded;
-            cause = format!("no {role} host serves {unowned} of the shards");
+        if let unserved @ 1.. = self.unserved_shards(now) {
+            if state < ServingState::Degraded {
+                state = ServingState::Degraded;
+                cause = format!("no {role} host serves {unserved} of the shards");
+            }
+            if self
+                .unserved
+                .is_some_and(|period| UNSERVED_ROUNDS_MAX <= period.rounds)
+            {
+                state = ServingState::Down;
+            }
         }
         if self.any.has_stopped(now) && state != ServingState::Serving {
             state = ServingState::Down;
@@ -217,6 +260,10 @@ impl Service {
 }
 
 impl Host {
+    fn response(&self) -> Option<&HostResponse> {
+        self.last.as_ref()?.1.as_ref().ok()
+    }
+
     fn has_worked_since(&self, start: Instant) -> bool {
         let has_responded = self.last.as_ref().is_some_and(|(at, _)| start <= *at);
         has_responded && start <= self.work.at + RECENT
@@ -293,7 +340,7 @@ mod tests {
             self.now += SECOND;
             let ids = Vec::from_iter(hosts.iter().map(|(id, _)| *id));
             self.service.set_hosts(&ids, self.now);
-            self.service.begin_round();
+            self.service.begin_round(self.now);
             for (id, response) in hosts {
                 if let Some(response) = response {
                     self.service.observe(id, response.clone(), self.now);
@@ -361,15 +408,30 @@ mod tests {
         assert_eq!(o.round(&[("c", worked(0))]), Serving);
     }
 
+    fn owns(owned_shards: u32) -> Response {
+        Some(Ok(HostResponse {
+            owned_shards,
+            shard_count: 8,
+            ..Default::default()
+        }))
+    }
+
+    #[test]
+    fn shards_that_stay_unserved_are_an_outage_unless_their_number_falls() {
+        let mut o = Observed::new();
+        for owned in [0, 1, 2] {
+            for _ in 0..UNSERVED_ROUNDS_MAX {
+                assert_eq!(o.round(&[("a", owns(5)), ("b", owns(owned))]), Degraded);
+            }
+        }
+        let states = [(); 2].map(|()| o.round(&[("a", owns(5)), ("b", owns(2))]));
+        assert_eq!(states, [Degraded, Down]);
+        assert_eq!(o.cause(), "no history host serves 1 of the shards");
+        assert_eq!(o.round(&[("a", owns(5)), ("b", owns(3))]), Serving);
+    }
+
     #[test]
     fn the_shards_of_a_host_that_left_count_until_another_serves_them() {
-        let owns = |owned_shards| {
-            Some(Ok(HostResponse {
-                owned_shards,
-                shard_count: 8,
-                ..Default::default()
-            }))
-        };
         let mut o = Observed::new();
         assert_eq!(o.round(&[("a", owns(5)), ("b", owns(3))]), Serving);
         assert_eq!(o.round(&[("a", None)]), Degraded);

@@ -216,6 +216,15 @@ impl Shards {
         join_all(self.owned().into_iter().map(|shard| self.release(shard))).await;
     }
 
+    /// Gives up every shard without a last write, as a crash would. This ends their replication
+    /// streams, which would otherwise stay here while a release waits for the store.
+    pub fn abandon(&self, why: &str) {
+        for shard in self.owned() {
+            shard.lose(why);
+        }
+        self.count_owned();
+    }
+
     /// Releases a shard, which is then acquired again and has all its runs verified again.
     ///
     /// Continues if the future is dropped, because a half-closed shard would reject writes.
@@ -316,6 +325,10 @@ impl Shards {
         // The previous owner may have promised that a namespace is held back: what was stored before now counts.
         if !mutant::is(Mutant::HoldForgotten) {
             host.deps.registry.catch_up().await?;
+        }
+        // The previous owner may have accepted no heartbeat for seconds before it lost the shard.
+        for namespace_id in host.deps.registry.synchronous().keys() {
+            host.note_stall(namespace_id);
         }
         let stored = record::decode_ack_levels(&record.state)
             .map_err(|e| ShardError::Corrupt(format!("queue positions of shard {id}: {e}")))?;

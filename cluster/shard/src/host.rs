@@ -19,7 +19,7 @@ use schema_store::Store;
 
 use crate::{
     background::Background, barriers::Frozen, error::TxnError, gate::Gate, limits::NamespaceLimits,
-    metrics::Meters, options::ShardsOptions,
+    metrics::Meters, options::ShardsOptions, rejections::Rejections,
 };
 
 /// Visibility rows that the store has not accepted yet.
@@ -62,9 +62,10 @@ pub(crate) struct Host {
     /// Namespaces frozen by an explicit barrier.
     pub(crate) frozen: Frozen,
     pub(crate) gate: Gate,
+    pub(crate) rejections: Mutex<Rejections>,
     /// The visibility writers whose rows are being written or retried.
     pub(crate) unwritten_rows: Mutex<BTreeMap<usize, UnwrittenRows>>,
-    /// When a confirmation of each namespace was last seen to be overdue.
+    /// When a confirmation of each namespace was last seen to be overdue, or a shard acquired.
     pub(crate) last_stalls: Mutex<BTreeMap<NamespaceId, Timestamp>>,
     /// Notified when a shard is lost.
     pub(crate) lost: tokio::sync::Notify,
@@ -92,6 +93,7 @@ impl Host {
             background: Background::new(),
             frozen: Frozen::default(),
             gate: Gate::default(),
+            rejections: Mutex::default(),
             unwritten_rows: Default::default(),
             last_stalls: Mutex::default(),
             lost: tokio::sync::Notify::new(),

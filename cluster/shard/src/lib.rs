@@ -53,6 +53,7 @@ mod queues;
 mod read;
 mod record;
 mod regenerate;
+mod rejections;
 mod rollback;
 mod scrub;
 mod shard;

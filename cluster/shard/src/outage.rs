@@ -14,7 +14,8 @@ const RECONNECT_WITHIN: Duration = Duration::from_secs(5);
 
 impl Shard {
     /// Returns when workers could reach the namespace again after its last forced failover, or after
-    /// this host last waited in vain for its standby. `None` if it was never synchronous.
+    /// this host last waited in vain for its standby or acquired a shard. `None` if it was never
+    /// synchronous.
     pub fn last_outage_end(&self, id: &NamespaceId) -> Option<Timestamp> {
         if mutant::is(Mutant::OutageTimesOutHeartbeats) {
             return None;

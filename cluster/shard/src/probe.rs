@@ -2,6 +2,8 @@
 //!
 //! Real commits count, so a busy host does no extra work. An idle host commits an empty batch under
 //! one shard's fence. That batch has a lane name of its own, so losing it in a restore is no rollback.
+//!
+//! Real commits outrank the empty one: it does not count while they hang, or the store rejects them.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -27,14 +29,16 @@ const WAIT: Duration = Duration::from_millis(500);
 /// What a host knows about its ability to commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitHealth {
-    /// The time since the last commit.
+    /// The time since the last commit that counts.
     pub age: Duration,
     /// How long the slowest commit lane has been waiting for the store.
     pub longest_wait: Duration,
-    /// Why the last empty commit failed, if none has succeeded since.
+    /// Why real writes are rejected, or why the last empty commit failed if none has succeeded since.
     pub error: Option<String>,
     /// The shards that this host should serve and does not.
     pub missing_shards: usize,
+    /// The shards that this host owns, except those whose commit lane has stalled.
+    pub served_shards: usize,
     /// Whether the process is shedding load.
     pub is_overloaded: bool,
     /// How long visibility rows have been waiting for their store.
@@ -60,6 +64,11 @@ struct Last {
     failure: Option<(Instant, String)>,
     /// The last fence that the store rejected.
     fenced: Option<(ShardId, RangeId)>,
+}
+
+impl CommitHealth {
+    /// A write that waits this long is a fault, even if the database accepts other writes.
+    pub const STALLED_AFTER: Duration = Duration::from_secs(4);
 }
 
 impl CommitProbe {
@@ -91,13 +100,14 @@ impl CommitProbe {
             self.wanted.notify_one();
             let _ = timeout(WAIT, ended).await;
         }
+        let waiting_since = self.waiting_since();
         let committed_at = self.committed_at();
-        let waits = self
-            .shards
-            .lanes()
-            .iter()
-            .filter_map(|lane| lane.waiting_since());
-        let failure = self.last.lock().failure.clone();
+        let rejections = &self.shards.host().rejections;
+        let rejected = rejections.lock().outage(Instant::now()).cloned();
+        let (worked_at, error) = match rejected {
+            Some(period) => (committed_at.min(period.since), Some(period.error)),
+            None => (committed_at, self.failure_since(committed_at)),
+        };
         let unwritten = self.shards.host().unwritten_rows.lock().clone();
         let unwritten = unwritten.into_values().min_by_key(|rows| rows.since);
         let has_synchronous = !self.shards.host().deps.registry.synchronous().is_empty();
@@ -112,10 +122,11 @@ impl CommitProbe {
             visibility_wait: (unwritten.as_ref())
                 .map_or(Duration::ZERO, |rows| rows.since.elapsed()),
             visibility_error: unwritten.and_then(|rows| rows.error),
-            age: committed_at.elapsed(),
-            longest_wait: waits.min().map_or(Duration::ZERO, |since| since.elapsed()),
-            error: failure.and_then(|(at, error)| (committed_at < at).then_some(error)),
+            age: worked_at.elapsed(),
+            longest_wait: waiting_since.map_or(Duration::ZERO, |since| since.elapsed()),
+            error,
             missing_shards: self.shards.missing().len(),
+            served_shards: self.served_shards(),
             is_overloaded: self.shards.host().deps.overload.is_shedding(),
         }
     }
@@ -126,7 +137,31 @@ impl CommitProbe {
             .lanes()
             .iter()
             .filter_map(|lane| lane.committed_at());
-        real.fold(self.last.lock().committed_at, Instant::max)
+        let empty = self.last.lock().committed_at;
+        let empty = self.waiting_since().map_or(empty, |since| empty.min(since));
+        real.fold(empty, Instant::max)
+    }
+
+    fn served_shards(&self) -> usize {
+        let waits = self
+            .shards
+            .owned()
+            .into_iter()
+            .map(|shard| shard.0.lane.waiting_since());
+        waits
+            .filter(|since| since.is_none_or(|since| since.elapsed() < CommitHealth::STALLED_AFTER))
+            .count()
+    }
+
+    fn waiting_since(&self) -> Option<Instant> {
+        let lanes = self.shards.lanes().iter();
+        lanes.filter_map(|lane| lane.waiting_since()).min()
+    }
+
+    fn failure_since(&self, committed_at: Instant) -> Option<String> {
+        let last = self.last.lock();
+        let (at, error) = last.failure.as_ref()?;
+        (committed_at.max(last.committed_at) < *at).then(|| error.clone())
     }
 
     /// Makes the empty commits that [`Self::check`] asks for.

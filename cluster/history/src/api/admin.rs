@@ -9,16 +9,13 @@ use proto_messages::meridian::history::v1::{
 };
 use tonic::Status;
 
-use cluster_shard::{Shard, Txn};
+use cluster_shard::{CommitHealth, Shard, Txn};
 
 use crate::{
     api,
     engine::Engine,
     error::{self, HistoryError},
 };
-
-/// A commit lane that waits this long is a fault, even if the database accepts other commits.
-const STALLED_AFTER: Duration = Duration::from_secs(4);
 
 /// How long a caller waits for visibility to catch up.
 const VISIBILITY_WAIT: Duration = Duration::from_secs(3);
@@ -28,7 +25,7 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
     let health = engine.probe.check().await;
     let fault = match (health.error, health.missing_shards) {
         (Some(error), _) => format!("cannot commit: {error}"),
-        (None, 0) if STALLED_AFTER <= health.longest_wait => {
+        (None, 0) if CommitHealth::STALLED_AFTER <= health.longest_wait => {
             format!(
                 "has waited {} s for a commit",
                 health.longest_wait.as_secs()
@@ -38,7 +35,7 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
         (None, missing) => format!("has yet to acquire {missing} of its shards"),
     };
     let visibility_fault = match health.visibility_error {
-        _ if health.visibility_wait < STALLED_AFTER => String::new(),
+        _ if health.visibility_wait < CommitHealth::STALLED_AFTER => String::new(),
         Some(error) => format!("refuses writes: {error:.200}"),
         None => format!(
             "has accepted no write for {} s",
@@ -51,7 +48,7 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
         work_age: Some(proto_messages::time::duration_to_proto(health.age)),
         fault,
         is_overloaded: health.is_overloaded,
-        owned_shards: engine.deps.shards.owned().len() as u32,
+        owned_shards: health.served_shards as u32,
         shard_count: engine.deps.shards.count().unsigned_abs(),
     }
 }

@@ -161,6 +161,7 @@ impl<S: Owner + Followers> Driver<S> {
             }
             match self.commit(prepared).await {
                 CommitOutcome::Stored(proof) => {
+                    self.host.rejections.lock().record_stored(part.len());
                     for write in part {
                         write.shard.write_committed(&proof, &write.runs);
                         write.ticket.end(Ok(&proof));
@@ -258,6 +259,10 @@ impl<S: Owner + Followers> Driver<S> {
             "the store is full; rejecting writes until space is freed"
         );
         give_up(progress, |_| true);
+        self.host
+            .rejections
+            .lock()
+            .record_full(writes.len(), why, Instant::now());
         let dropped = self.host.meters.dropped.with_label_values(&["full"]);
         for write in writes {
             dropped.inc();
@@ -284,6 +289,10 @@ impl<S: Owner + Followers> Driver<S> {
                 .dropped
                 .with_label_values(&["refused"])
                 .inc();
+            self.host
+                .rejections
+                .lock()
+                .record_refused(write.workflow.key(), Instant::now());
             write.fail(Failure::Rejected(text.to_owned()));
         }
     }
