@@ -11,7 +11,7 @@ use schema_store::{
     cluster::{ClusterStore, MemberRecord},
 };
 
-use crate::{Member, wire};
+use crate::{Contact, Member, Rank, wire};
 
 /// An error of wherever contacts are kept; only its text is used.
 pub type ContactError = Box<dyn Error + Send + Sync>;
@@ -20,10 +20,10 @@ pub type ContactError = Box<dyn Error + Send + Sync>;
 #[async_trait]
 pub trait Contacts: Send + Sync + 'static {
     /// Tells that this member lives now. Called again and again.
-    async fn announce(&self, me: &Member) -> Result<(), ContactError>;
+    async fn announce(&self, me: &Member, rank: Rank) -> Result<(), ContactError>;
 
     /// Members that lived lately, this one perhaps among them. Some may be dead.
-    async fn recent(&self) -> Result<Vec<Member>, ContactError>;
+    async fn recent(&self) -> Result<Vec<Contact>, ContactError>;
 
     /// This member leaves.
     async fn withdraw(&self, me: &Member) -> Result<(), ContactError>;
@@ -58,19 +58,24 @@ impl StoreContacts {
 
 #[async_trait]
 impl Contacts for StoreContacts {
-    async fn announce(&self, me: &Member) -> Result<(), ContactError> {
+    async fn announce(&self, me: &Member, rank: Rank) -> Result<(), ContactError> {
         let record = MemberRecord {
             id: me.id.clone(),
-            data: wire::encode_row(me, &self.env.release),
+            data: wire::encode_row(me, &self.env.release, rank),
             seen_at: self.now(),
         };
         Ok(self.store.member_put(record).await?)
     }
 
-    async fn recent(&self) -> Result<Vec<Member>, ContactError> {
+    async fn recent(&self) -> Result<Vec<Contact>, ContactError> {
         let records = self.recent_rows().await?;
         let decode = |record: MemberRecord| {
-            Member::decode(&record.data)
+            wire::decode_row(&record.data)
+                .map(|row| Contact {
+                    member: row.member,
+                    rank: row.rank,
+                    renewed_at: record.seen_at,
+                })
                 .map_err(
                     |error| tracing::warn!(member = record.id, %error, "cannot decode a membership row"),
                 )

@@ -181,6 +181,8 @@ impl Gossip {
     /// Runs until told to leave or to stop, which means to leave, too.
     pub(crate) async fn run(mut self, mut asks: mpsc::Receiver<Ask>, token: CancellationToken) {
         let mut datagram = vec![0; 65_536];
+        let mut withdrawals = self.membership.watch_withdrawals();
+        withdrawals.mark_changed();
         self.show();
         loop {
             let due = self.timers.first_key_value().map(|((at, _), _)| *at);
@@ -194,6 +196,7 @@ impl Gossip {
                 biased;
                 () = token.cancelled() => return self.leave(),
                 () = timer => self.tick(),
+                Ok(()) = withdrawals.changed() => self.announce_roles(),
                 ask = asks.recv() => match ask {
                     Some(Ask::Greet(members)) => self.greet(members),
                     Some(Ask::Leave(done)) => {
@@ -277,6 +280,25 @@ impl Gossip {
                 tracing::debug!(%error, "greeting failed");
             }
         }
+    }
+
+    /// Continues as a later incarnation, with the roles from which this member has not withdrawn.
+    fn announce_roles(&mut self) {
+        let mut roles = self.membership.me().roles.clone();
+        roles.retain(|(role, _)| self.membership.withdrawal_from(*role).is_none());
+        if roles == self.foca.identity().roles {
+            return;
+        }
+        let successor = self.foca.identity().successor(roles);
+        let changed = self.foca.change_identity(successor, &mut self.wishes);
+        // A new identity probes nobody until foca applies an update, and none may ever arrive.
+        let resumed = self
+            .foca
+            .apply_many(std::iter::empty(), false, &mut self.wishes);
+        if let Err(error) = changed.and(resumed) {
+            tracing::debug!(%error, "cannot gossip the change of roles yet");
+        }
+        self.show();
     }
 
     fn leave(&mut self) {

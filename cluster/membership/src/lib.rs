@@ -6,6 +6,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod contacts;
+mod discovery;
 mod gossip;
 mod member;
 mod membership;
@@ -13,7 +14,9 @@ mod node;
 mod ring;
 mod roster;
 mod seal;
+mod split;
 mod wire;
+mod withdrawal;
 
 pub use contacts::{ContactError, Contacts, StoreContacts};
 pub use gossip::Timing;
@@ -22,4 +25,6 @@ pub use membership::{Join, Membership, TooFew};
 pub use ring::Ring;
 pub use roster::{HostEntry, Roster};
 pub use seal::{KeySource, Keys};
+pub use split::{Contact, Rank};
 pub use wire::WireError;
+pub use withdrawal::{Cause, Withdrawal};

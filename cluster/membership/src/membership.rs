@@ -12,10 +12,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
-    Contacts, Member, Ring, Role,
+    Contact, Contacts, Member, Rank, Ring, Role,
+    discovery::Discovery,
     gossip::{Ask, CountDropped, Gossip, Timing},
     seal::{KeySource, Seal},
     wire::ID_BYTES_MAX,
+    withdrawal::{Cause, Withdrawal, Withdrawals},
 };
 
 /// How long leaving may take before it is left to the others to notice.
@@ -28,8 +30,9 @@ pub struct Membership(Arc<MembershipInner>);
 struct MembershipInner {
     me: Arc<Member>,
     rings: [watch::Sender<Arc<Ring>>; Role::ALL.len()],
-    /// How many members are known, this one included.
-    seen: watch::Sender<usize>,
+    /// The known members of any role or none, this one included.
+    all: watch::Sender<Arc<Ring>>,
+    withdrawals: watch::Sender<Withdrawals>,
     /// Set once the process gossips.
     link: OnceLock<Link>,
 }
@@ -85,14 +88,15 @@ impl Membership {
         Self(Arc::new(MembershipInner {
             me: Arc::new(member),
             rings,
-            seen: watch::Sender::new(0),
+            all: watch::Sender::default(),
+            withdrawals: watch::Sender::default(),
             link: OnceLock::new(),
         }))
     }
 
     /// Opens the gossip port, finds the others and takes part until the group is stopped or
     /// [`Membership::leave`] is called. Returns when others have answered, or when there seem to be none;
-    /// from then on the rings hold at least this process.
+    /// from then on the rings hold at least this process, unless it has withdrawn.
     pub async fn join(join: Join, env: &Env, tasks: &Tasks) -> io::Result<Self> {
         let Join {
             mut member,
@@ -137,42 +141,94 @@ impl Membership {
         let token = tasks.token(TaskKind::Lane);
         tasks.spawn(TaskKind::Lane, "gossip", gossip.run(inbox, token));
 
-        let has_others = membership.meet(&*contacts, &asks).await;
-        let meeting = membership.clone();
+        let mut discovery = Discovery::new(membership.clone(), contacts, asks, timing);
+        discovery.join(env).await;
+        membership.until_withdrawn().await;
+        let discovery = Arc::new(tokio::sync::Mutex::new(discovery));
         tasks.spawn_restarting(TaskKind::Background, "contacts", move || {
-            let (meeting, contacts, asks) = (meeting.clone(), contacts.clone(), asks.clone());
-            async move { meeting.keep_meeting(&*contacts, &asks, timing).await }
+            let discovery = discovery.clone();
+            async move { discovery.lock().await.run().await }
         });
-        // Contacts may be rows of the dead; they get as long as the living would take to answer.
-        let wanted = if has_others { 2 } else { 1 };
-        let mut seen = membership.0.seen.subscribe();
-        let _ =
-            tokio::time::timeout(timing.answer_within * 4, seen.wait_for(|n| *n >= wanted)).await;
         tracing::info!(member = membership.me().id, gossip = %membership.me().gossip,
-            members = *seen.borrow(), "joined");
+            members = membership.all().len(), "joined");
         Ok(membership)
     }
 
-    /// Announces itself and greets others, again and again until gossip has ended.
-    async fn keep_meeting(
-        &self,
-        contacts: &dyn Contacts,
-        asks: &mpsc::Sender<Ask>,
-        timing: Timing,
-    ) {
-        loop {
-            // As long as nobody is known, somebody else may just be starting.
-            let is_alone = *self.0.seen.borrow() < 2;
-            let pause = match is_alone {
-                true => timing.probe_every,
-                false => timing.contact_every,
-            };
-            tokio::time::sleep(pause).await;
-            if asks.is_closed() {
-                return;
+    /// Leaves some rings until [`Self::rejoin`], and keeps gossiping. The rings change shortly after
+    /// this returns. A process that is [alone](Self::alone) must not call it.
+    pub fn withdraw(&self, cause: Cause, withdrawal: Withdrawal) {
+        self.0.withdrawals.send_if_modified(|all| {
+            let is_new = all.get(&cause) != Some(&withdrawal);
+            if is_new {
+                tracing::warn!(
+                    reason = withdrawal.reason,
+                    "this host leaves its work to other hosts"
+                );
+                all.insert(cause, withdrawal);
             }
-            self.meet(contacts, asks).await;
+            is_new
+        });
+    }
+
+    /// Ends the withdrawal for this cause, if there is one.
+    pub fn rejoin(&self, cause: Cause) {
+        if self
+            .0
+            .withdrawals
+            .send_if_modified(|all| all.remove(&cause).is_some())
+        {
+            tracing::info!(?cause, "this host takes work again");
         }
+    }
+
+    /// Returns when this process's own rings show its withdrawals.
+    pub async fn until_withdrawn(&self) {
+        for role in Role::ALL {
+            if self.withdrawal_from(role).is_some() {
+                // The sender is a part of `self`, so the wait cannot fail.
+                let _ = self
+                    .watch(role)
+                    .wait_for(|ring| ring.get(&self.0.me.id).is_none())
+                    .await;
+            }
+        }
+    }
+
+    /// Returns the reason if this process has withdrawn from the role's ring.
+    pub fn withdrawal_from(&self, role: Role) -> Option<String> {
+        let all = self.0.withdrawals.borrow();
+        let found = all
+            .values()
+            .find(|withdrawal| withdrawal.roles.contains(&role))?;
+        Some(found.reason.clone())
+    }
+
+    /// Returns the rank of the members that gossip reaches. Their `rows` have the roles and the time
+    /// with which they started, so that a withdrawal does not lower the rank.
+    pub fn rank(&self, rows: &[Contact]) -> Rank {
+        let reached = self.all();
+        let others = reached.members().filter(|member| !self.is_me(member));
+        let as_started = others.map(|member| {
+            let row = rows.iter().find(|row| row.member.id == member.id);
+            row.map_or(&**member, |row| &row.member)
+        });
+        Rank::of(as_started.chain([&*self.0.me]))
+    }
+
+    pub(crate) fn has_withdrawn(&self, cause: Cause) -> bool {
+        self.0.withdrawals.borrow().contains_key(&cause)
+    }
+
+    pub(crate) fn watch_withdrawals(&self) -> watch::Receiver<Withdrawals> {
+        self.0.withdrawals.subscribe()
+    }
+
+    pub(crate) fn all(&self) -> Arc<Ring> {
+        self.0.all.borrow().clone()
+    }
+
+    pub(crate) fn watch_all(&self) -> watch::Receiver<Arc<Ring>> {
+        self.0.all.subscribe()
     }
 
     /// Leaves in good order: the others know at once, and keys find new owners. The rings here hold the
@@ -195,24 +251,6 @@ impl Membership {
                 "timed out leaving the cluster; the other members will detect the departure"
             );
         }
-    }
-
-    /// Announces this process and greets whom it finds; tells whether there was anybody.
-    async fn meet(&self, contacts: &dyn Contacts, asks: &mpsc::Sender<Ask>) -> bool {
-        if let Err(error) = contacts.announce(&self.0.me).await {
-            tracing::warn!(%error, "cannot register this member; other members may not find it");
-        }
-        let mut found = match contacts.recent().await {
-            Ok(found) => found,
-            Err(error) => {
-                tracing::warn!(%error, "cannot read the member list");
-                return false;
-            }
-        };
-        found.retain(|m| m.gossip != self.0.me.gossip);
-        let has_others = !found.is_empty();
-        // Fails only after leaving.
-        has_others && asks.send(Ask::Greet(found)).await.is_ok()
     }
 
     /// This process.
@@ -259,8 +297,9 @@ impl Membership {
     /// Publishes the rings these members make; only those that differ wake watchers.
     pub(crate) fn show(&self, members: impl IntoIterator<Item = Arc<Member>>) {
         let members: Vec<_> = members.into_iter().collect();
-        let seen = Ring::new(members.iter().cloned()).len();
-        self.0.seen.send_replace(seen);
+        self.0
+            .all
+            .send_replace(Arc::new(Ring::new(members.iter().cloned())));
         for role in Role::ALL {
             let ring = Ring::new(members.iter().filter(|m| m.rpc(role).is_some()).cloned());
             self.0.rings[role.index()].send_if_modified(|current| {

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, ops::Deref, sync::Arc};
 
 use foca::Identity;
 
-use crate::Member;
+use crate::{Member, Role};
 
 /// A member, cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,15 @@ impl Node {
 
     pub(crate) fn member(&self) -> Arc<Member> {
         self.0.clone()
+    }
+
+    /// The next incarnation, which replaces this one in every member's view.
+    pub(crate) fn successor(&self, roles: Vec<(Role, SocketAddr)>) -> Self {
+        Self::new(Member {
+            incarnation: self.incarnation.saturating_add(1_000_000_000),
+            roles,
+            ..(*self.0).clone()
+        })
     }
 }
 
@@ -35,11 +44,7 @@ impl Identity for Node {
     /// A member that was declared dead in error comes back as a later incarnation. Later by a second: incarnations begin as
     /// times, and one that started with a clock behind that of its predecessor is declared dead until it has passed that one.
     fn renew(&self) -> Option<Self> {
-        let incarnation = self.incarnation.saturating_add(1_000_000_000);
-        Some(Self::new(Member {
-            incarnation,
-            ..(*self.0).clone()
-        }))
+        Some(self.successor(self.roles.clone()))
     }
 
     fn addr(&self) -> SocketAddr {

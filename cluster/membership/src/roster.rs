@@ -30,7 +30,9 @@ pub struct Roster {
 impl HostEntry {
     /// Decodes a member row.
     pub fn from_row(row: &MemberRecord) -> Result<Self, StoreError> {
-        let (member, release) = wire::decode_row(&row.data).map_err(|error| {
+        let wire::Row {
+            member, release, ..
+        } = wire::decode_row(&row.data).map_err(|error| {
             StoreError::Corrupt(format!(
                 "cannot decode the row of member {}: {error}",
                 row.id

@@ -1,16 +1,20 @@
 //! Members and gossip as bytes. Datagrams come from the network: nothing here may panic, whatever it
 //! is given.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    cmp::Reverse,
+    net::{IpAddr, SocketAddr},
+};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use foca::{Codec, Header, Message, State};
 use proto_ids::{FormatLevel, Release};
 
-use crate::{Member, Role, node::Node};
+use crate::{Member, Rank, Role, node::Node};
 
 /// The longest id; longer ones would not leave room for others in a datagram.
 pub(crate) const ID_BYTES_MAX: usize = 100;
+const RANK_BYTES: usize = 11;
 
 /// Bytes that are not what they should be, or no room for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,30 +44,54 @@ impl Member {
     }
 }
 
-/// Encodes a member's row. The release follows the member, where releases before 0.3.0 ignore it.
-pub(crate) fn encode_row(member: &Member, release: &Release) -> Bytes {
+/// A member's row. Each release ignores the fields that follow those it knows.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Row {
+    pub member: Member,
+    /// Since release 0.3.0.
+    pub release: Option<Release>,
+    /// Since release 0.6.0.
+    pub rank: Option<Rank>,
+}
+
+pub(crate) fn encode_row(member: &Member, release: &Release, rank: Rank) -> Bytes {
     let mut out = BytesMut::new();
     put_member(&mut out, member);
     out.put_u32(release.format_level.get());
     put_text(&mut out, &release.version);
     put_text(&mut out, &release.commit);
+    out.put_u8(rank.roles);
+    out.put_u16(rank.hosts);
+    out.put_u64(rank.oldest.0);
     out.freeze()
 }
 
 /// Decodes a member's row. Ignores trailing bytes, so that a later release can append fields.
-pub(crate) fn decode_row(mut bytes: &[u8]) -> Result<(Member, Option<Release>), WireError> {
+pub(crate) fn decode_row(mut bytes: &[u8]) -> Result<Row, WireError> {
     let buf = &mut bytes;
-    let member = get_member(buf)?;
-    if buf.is_empty() {
-        return Ok((member, None));
-    }
+    Ok(Row {
+        member: get_member(buf)?,
+        release: buf.has_remaining().then(|| get_release(buf)).transpose()?,
+        rank: buf.has_remaining().then(|| get_rank(buf)).transpose()?,
+    })
+}
+
+fn get_release(buf: &mut impl Buf) -> Result<Release, WireError> {
     need(buf, 4)?;
-    let release = Release {
+    Ok(Release {
         format_level: FormatLevel::new(buf.get_u32()).ok_or(WireError::Value("format level"))?,
         version: get_text(buf, "version")?,
         commit: get_text(buf, "commit")?,
-    };
-    Ok((member, Some(release)))
+    })
+}
+
+fn get_rank(buf: &mut impl Buf) -> Result<Rank, WireError> {
+    need(buf, RANK_BYTES)?;
+    Ok(Rank {
+        roles: buf.get_u8(),
+        hosts: buf.get_u16(),
+        oldest: Reverse(buf.get_u64()),
+    })
 }
 
 fn put_text(out: &mut BytesMut, text: &str) {
@@ -313,13 +341,26 @@ mod tests {
             incarnation: 1,
         };
         let release = Release::current("0123abcd");
-        let row = encode_row(&member, &release);
+        let rank = Rank::of([&member]);
+        let row = encode_row(&member, &release, rank);
         // `Member::encode` and `Member::decode` are the row format of release 0.2.0.
         assert_eq!(Member::decode(&row), Ok(member.clone()));
-        assert_eq!(decode_row(&member.encode()), Ok((member.clone(), None)));
+        let decoded = |release: Option<&Release>, rank| {
+            Ok(Row {
+                member: member.clone(),
+                release: release.cloned(),
+                rank,
+            })
+        };
+        assert_eq!(decode_row(&member.encode()), decoded(None, None));
+        let without_rank = row.len() - RANK_BYTES;
+        assert_eq!(
+            decode_row(&row[..without_rank]),
+            decoded(Some(&release), None)
+        );
         let extended = [&row[..], b"later fields"].concat();
-        assert_eq!(decode_row(&extended), Ok((member.clone(), Some(release))));
-        for end in member.encode().len() + 1..row.len() {
+        assert_eq!(decode_row(&extended), decoded(Some(&release), Some(rank)));
+        for end in (member.encode().len() + 1..row.len()).filter(|end| *end != without_rank) {
             assert_eq!(decode_row(&row[..end]), Err(WireError::Short));
         }
     }

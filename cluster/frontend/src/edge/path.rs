@@ -294,7 +294,7 @@ impl Host {
 
     /// How many share the limits of all hosts.
     pub(super) fn frontends(&self) -> usize {
-        self.membership.ring(Role::Frontend).len()
+        self.membership.ring(Role::Frontend).len().max(1)
     }
 
     /// Forwards the call. A long poll is given up when the namespace becomes active elsewhere; the other

@@ -5,7 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cluster_membership::{Join, Keys, Member, Membership, Ring, Role, StoreContacts, Timing};
+use cluster_membership::{
+    Cause, Join, Keys, Member, Membership, Ring, Role, StoreContacts, Timing, Withdrawal,
+};
 use cluster_runtime::{Env, Metrics, Tasks};
 use schema_store::{cluster::ClusterStore, memory::MemoryStore};
 
@@ -165,13 +167,13 @@ async fn clusters_do_not_mix_even_with_the_same_contacts() {
     let c = east.start("c", &[Role::History]).await;
     a.sees(Role::History, 2).await;
     c.sees(Role::History, 2).await;
-    assert_eq!(b.membership.ring(Role::History).len(), 1);
+    b.sees(Role::History, 0).await;
     let few = b
         .membership
         .wait_for(Role::History, 2, Duration::from_millis(300))
         .await
         .unwrap_err();
-    assert_eq!(few.seen, 1);
+    assert_eq!(few.seen, 0);
 }
 
 #[tokio::test]
@@ -228,5 +230,47 @@ async fn whoever_lacks_the_key_becomes_no_member_and_is_counted() {
         .await
         .expect("dropped datagrams are counted");
     assert_eq!(a.membership.ring(Role::History).len(), 2);
-    assert_eq!(c.membership.ring(Role::History).len(), 1);
+    c.sees(Role::History, 0).await;
+}
+
+#[tokio::test]
+async fn a_host_that_cannot_reach_a_live_member_owns_nothing_until_that_member_dies() {
+    let east = Cluster::new("east");
+    let first = east.start("first", &[Role::History]).await;
+    // Another key drops every datagram, as a firewall would.
+    let behind_firewall = Cluster {
+        key: b"other",
+        ..east
+    };
+    let second = behind_firewall.start("second", &[Role::History]).await;
+    assert!(second.membership.ring(Role::History).is_empty());
+    let reason = second.membership.withdrawal_from(Role::History).unwrap();
+    assert!(
+        reason.contains("host first uses the same database"),
+        "{reason}"
+    );
+    assert_eq!(first.membership.ring(Role::History).len(), 1);
+
+    first.kill().await;
+    second.sees(Role::History, 1).await;
+}
+
+#[tokio::test]
+async fn a_member_withdraws_from_one_ring_and_rejoins_it() {
+    let cluster = Cluster::new("east");
+    let a = cluster.start("a", &[Role::History]).await;
+    let b = cluster.start("b", &[Role::History, Role::Worker]).await;
+    a.sees(Role::History, 2).await;
+    let withdrawal = Withdrawal {
+        roles: vec![Role::History],
+        reason: "no database".into(),
+    };
+    b.membership.withdraw(Cause::Database, withdrawal);
+    for process in [&a, &b] {
+        assert!(process.sees(Role::History, 1).await.get("a").is_some());
+        process.sees(Role::Worker, 1).await;
+    }
+    b.membership.rejoin(Cause::Database);
+    a.sees(Role::History, 2).await;
+    b.sees(Role::History, 2).await;
 }

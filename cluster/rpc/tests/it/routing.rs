@@ -8,7 +8,9 @@ use std::{
     time::Duration,
 };
 
-use cluster_membership::{ContactError, Contacts, Join, Keys, Member, Membership, Role, Timing};
+use cluster_membership::{
+    Contact, ContactError, Contacts, Join, Keys, Member, Membership, Rank, Role, Timing,
+};
 use cluster_rpc::{
     ChannelOptions, Channels, HistoryClient, INTERNAL_MESSAGE_BYTES_MAX, Listener, Security,
     ServeOptions, history::shard_key, status, tuned,
@@ -41,15 +43,27 @@ struct Known(std::sync::Mutex<Vec<Member>>);
 
 #[tonic::async_trait]
 impl Contacts for Known {
-    async fn announce(&self, me: &Member) -> Result<(), ContactError> {
+    async fn announce(&self, me: &Member, _: Rank) -> Result<(), ContactError> {
         let mut known = self.0.lock().unwrap();
         known.retain(|m| m.id != me.id);
         known.push(me.clone());
         Ok(())
     }
 
-    async fn recent(&self) -> Result<Vec<Member>, ContactError> {
-        Ok(self.0.lock().unwrap().clone())
+    async fn recent(&self) -> Result<Vec<Contact>, ContactError> {
+        let contact = |member| Contact {
+            member,
+            rank: None,
+            renewed_at: proto_ids::Timestamp::ZERO,
+        };
+        Ok(self
+            .0
+            .lock()
+            .unwrap()
+            .iter()
+            .cloned()
+            .map(contact)
+            .collect())
     }
 
     async fn withdraw(&self, me: &Member) -> Result<(), ContactError> {

@@ -65,7 +65,9 @@ pub(super) async fn start(
     match &context.contacts {
         Some(contacts) => {
             // Joining only logs a failed announcement, but admission depends on it.
-            let announced = contacts.announce(membership.me()).await;
+            let announced = contacts
+                .announce(membership.me(), membership.rank(&[]))
+                .await;
             announced
                 .map_err(anyhow::Error::from_boxed)
                 .context("announce this host's format level")?;

@@ -116,7 +116,12 @@ impl Health {
         {
             faults.push("commits to the store are failing".into());
         }
-        if membership.ring(Role::History).is_empty() {
+        if let Some(reason) = Role::ALL
+            .into_iter()
+            .find_map(|role| membership.withdrawal_from(role))
+        {
+            faults.push(reason);
+        } else if membership.ring(Role::History).is_empty() {
             faults.push("no history host is available to own shards".into());
         }
         self.0.send_if_modified(|state| {

@@ -77,7 +77,8 @@ async fn admitted(store: &Store, id: &str, supported: u32) -> Host {
 
 impl Host {
     async fn admit(&self) -> Result<(), namespaces::Refusal> {
-        self.contacts.announce(&self.member).await.unwrap();
+        let rank = Membership::alone(self.member.clone()).rank(&[]);
+        self.contacts.announce(&self.member, rank).await.unwrap();
         let follower = &self.follower;
         follower.clusters.admit_host(follower.supported).await
     }
