@@ -2,18 +2,32 @@
 //! after an operator has turned synchronous replication on, after each forced failover, and when
 //! either cluster's database has been replaced.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
 
 use cluster_jobs::{Job, Jobs, Next, Run, changed};
-use futures::{StreamExt, stream};
+use damping::{Damping, STEADY_FOR};
+use futures::{StreamExt, future::join_all, stream};
 use namespaces::{Clusters, Namespace, Registry};
-use tokio::sync::watch;
+use proto_ids::NamespaceId;
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 use crate::{
     local::LocalCluster,
     machine::{guarantee, standby::Databases},
 };
 
+mod damping;
+
+/// A shorter gap in the link does not make a cluster continue alone.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CONCURRENT_NAMESPACES: usize = 8;
 
@@ -22,6 +36,8 @@ struct Phases {
     registry: Registry,
     namespace_changes: watch::Receiver<u64>,
     directory_changes: watch::Receiver<u64>,
+    /// Kept in memory: a frontend that restarts costs the clients one or two more pauses.
+    damping: BTreeMap<NamespaceId, Damping>,
 }
 
 /// Starts the job. The hash ring selects one frontend for each namespace.
@@ -31,6 +47,7 @@ pub(crate) fn start(cluster: LocalCluster, registry: Registry, jobs: &Jobs) {
         registry: registry.clone(),
         namespace_changes: registry.watch(),
         directory_changes: cluster.clusters.watch(),
+        damping: BTreeMap::new(),
     });
 }
 
@@ -38,7 +55,9 @@ impl Job for Phases {
     const NAME: &'static str = "synchronous-replication";
 
     async fn run(&mut self, run: &Run) -> Next {
-        let clusters = &self.cluster.clusters;
+        self.observe_phases();
+        let cluster = self.cluster.clone();
+        let clusters = &cluster.clusters;
         let here = clusters.current_name();
         let mut unfinished = Vec::from_iter(self.registry.synchronous().values().cloned());
         unfinished.retain(|n| n.is_active_in(&here) && !is_verified(clusters, n));
@@ -46,14 +65,23 @@ impl Job for Phases {
             return Next::WhenWoken;
         }
         unfinished.retain(|n| !n.pause.is_on() && run.owns(&format!("durability/{}", n.id)));
-        let attempts = Vec::from_iter(
-            unfinished
-                .into_iter()
-                .map(|n| attempt(&self.cluster, n, run)),
-        );
+        self.call_flapping_standbys(&unfinished).await;
+        unfinished.retain(|n| {
+            self.damping
+                .get(&n.id)
+                .is_none_or(|damping| damping.permits_guarantee(Instant::now()))
+        });
+        let attempts = Vec::from_iter(unfinished.into_iter().map(|n| attempt(&cluster, n, run)));
         let attempts = stream::iter(attempts).buffer_unordered(CONCURRENT_NAMESPACES);
-        attempts.collect::<()>().await;
-        Next::After(RETRY_INTERVAL)
+        let mut attempts = pin!(attempts.collect::<()>());
+        // A phase can begin and end during one attempt.
+        loop {
+            tokio::select! {
+                biased;
+                () = changed(&mut self.namespace_changes) => self.observe_phases(),
+                () = &mut attempts => return Next::After(RETRY_INTERVAL),
+            }
+        }
     }
 
     async fn woken(&mut self) {
@@ -61,6 +89,55 @@ impl Job for Phases {
             biased;
             () = changed(&mut self.namespace_changes) => {}
             () = changed(&mut self.directory_changes) => {}
+        }
+    }
+}
+
+impl Phases {
+    fn observe_phases(&mut self) {
+        let here = self.cluster.clusters.current_name();
+        let namespaces = self.registry.synchronous();
+        let mut before = std::mem::take(&mut self.damping);
+        for namespace in namespaces.values().filter(|n| n.is_active_in(&here)) {
+            let Some(sync) = namespace.synchronous() else {
+                continue;
+            };
+            let version = namespace.failover_version;
+            let mut damping = before
+                .remove(&namespace.id)
+                .unwrap_or_else(|| Damping::new(version));
+            let was_flapping = damping.is_flapping();
+            damping.observe_phase(version, sync.phase, Instant::now());
+            if damping.is_flapping() && !was_flapping {
+                tracing::warn!(namespace = %namespace.name, steady_for = ?STEADY_FOR,
+                    "the standby was lost again; writes continue without it until it responds steadily");
+            }
+            self.damping.insert(namespace.id.clone(), damping);
+        }
+    }
+
+    /// Makes one call to each standby, however many namespaces share it.
+    async fn call_flapping_standbys(&mut self, namespaces: &[Arc<Namespace>]) {
+        let here = self.cluster.clusters.current_name();
+        let mut flapping = BTreeMap::<_, BTreeSet<_>>::new();
+        for namespace in namespaces {
+            if self
+                .damping
+                .get(&namespace.id)
+                .is_some_and(Damping::is_flapping)
+                && let Some(standby) = namespace.synchronous_peer(&here)
+            {
+                flapping.entry(standby).or_default().insert(&namespace.id);
+            }
+        }
+        let calls = flapping
+            .keys()
+            .map(|standby| timeout(RESPONSE_TIMEOUT, self.cluster.monitor.describe(standby)));
+        let responses = join_all(Vec::from_iter(calls)).await;
+        for (ids, response) in flapping.into_values().zip(responses) {
+            for (_, damping) in self.damping.iter_mut().filter(|(id, _)| ids.contains(id)) {
+                damping.observe_call(matches!(response, Ok(Ok(_))), Instant::now());
+            }
         }
     }
 }
