@@ -1,13 +1,14 @@
 //! Which database a remote cluster runs on now.
 //!
-//! The registered id changes only when an operator registers the cluster again, and queue positions
-//! are keyed by it. Synchronous replication needs an id on which both clusters agree.
+//! The registered id changes only when the cluster is registered again, by an operator or for a new
+//! shard count. Queue positions are keyed by it. Synchronous replication needs an id on which both
+//! clusters agree.
 
 use bytes::Bytes;
 use proto_ids::{ClusterName, FormatLevel};
 
 use super::{ClusterInfo, Clusters};
-use crate::error::Refusal;
+use crate::{error::Refusal, rules};
 
 /// Far above the length of a UUID.
 const ID_BYTES_MAX: usize = 64;
@@ -20,6 +21,42 @@ impl ClusterInfo {
 }
 
 impl Clusters {
+    /// Registers a remote cluster again if it was rebuilt with another number of shards. With the old
+    /// number, this cluster would not pull from all of them.
+    ///
+    /// A write that conflicts with another host's is dropped; the caller polls again.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an operator could not register the cluster with these values either.
+    pub async fn record_shard_count(
+        &self,
+        cluster: &ClusterName,
+        id: &str,
+        shard_count: i32,
+    ) -> Result<(), Refusal> {
+        let Some(known) = self.get(cluster) else {
+            return Ok(());
+        };
+        // A database never changes its shard count. A Temporal cluster is left to its operator.
+        let is_rebuilt = known.release.is_some() && known.cluster_id != id && is_well_formed(id);
+        if !is_rebuilt || known.shard_count == shard_count {
+            return Ok(());
+        }
+        let changed = ClusterInfo {
+            cluster_id: id.to_owned(),
+            announced_id: None,
+            shard_count,
+            ..ClusterInfo::clone(&known)
+        };
+        rules::check_remote(&self.topology(), &changed)?;
+        if self.compare_and_set(&changed, Bytes::new()).await? {
+            tracing::info!(remote_cluster = %cluster, cluster_id = id, shards = shard_count,
+                "remote cluster was rebuilt with another number of shards");
+        }
+        self.refresh().await
+    }
+
     /// Stores the id that a remote cluster announced, if it is new and well formed.
     ///
     /// A write that conflicts with another host's is dropped; the caller polls again.
@@ -27,11 +64,8 @@ impl Clusters {
         let Some(known) = self.get(cluster).filter(|known| known.database_id() != id) else {
             return Ok(());
         };
-        // The id becomes a part of the stored phase, and of a key in the witness.
-        let is_well_formed = (1..=ID_BYTES_MAX).contains(&id.len())
-            && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         // An older host uses the registered id, and would end each guarantee that names another.
-        if !is_well_formed || self.format_level() < FormatLevel::V6 {
+        if !is_well_formed(id) || self.format_level() < FormatLevel::V6 {
             return Ok(());
         }
         let changed = ClusterInfo {
@@ -44,4 +78,10 @@ impl Clusters {
         }
         self.refresh().await
     }
+}
+
+/// The id becomes a part of the stored phase, and of a key in the witness.
+fn is_well_formed(id: &str) -> bool {
+    (1..=ID_BYTES_MAX).contains(&id.len())
+        && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }

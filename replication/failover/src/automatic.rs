@@ -2,6 +2,7 @@
 //! that [`replication_witness_rules::decide`] returns. The status and its gauge come from the same
 //! function, as the standby evaluates it.
 
+mod contact;
 mod controller;
 pub(crate) mod deps;
 mod explain;
@@ -18,9 +19,10 @@ use cluster_jobs::Jobs;
 use cluster_runtime::Metrics;
 use deps::AutomaticDeps;
 
-/// Starts the controller, and the job that exports the status.
+/// Starts the controller, and the jobs that call the peers and export the status.
 pub(crate) fn start(deps: AutomaticDeps, metrics: &Metrics, jobs: &Jobs) {
     let deps = Arc::new(deps);
     controller::start(deps.clone(), metrics, jobs);
+    contact::start(deps.clone(), jobs);
     metrics::start(deps, metrics, jobs);
 }

@@ -29,6 +29,7 @@ use tonic::Status;
 use crate::{peer, settings::PROBE_TIMEOUT};
 
 pub(crate) mod commits;
+mod confirming;
 mod poller;
 pub(crate) mod state;
 pub(crate) mod work;
@@ -58,6 +59,7 @@ pub(crate) struct Reached {
     /// `None` for a Temporal cluster.
     pub release: Option<Release>,
     pub database_id: String,
+    pub shard_count: i32,
     pub round_trip: Duration,
 }
 
@@ -96,6 +98,14 @@ impl Monitor {
         }
     }
 
+    /// Returns why this cluster cannot run workflows. Its heartbeat reports the same.
+    pub fn own_outage(&self) -> Option<String> {
+        match health(&self.probe.report()) {
+            Health::Serving => None,
+            Health::Outage(cause) => Some(cause),
+        }
+    }
+
     /// Fails unless the cluster responds within `frontend.preflightProbeTimeout`.
     pub(crate) async fn reach(&self, cluster: &ClusterName) -> Result<Reached, Status> {
         peer::within(
@@ -117,7 +127,7 @@ impl Monitor {
         self.describe_once(cluster).await
     }
 
-    /// Stores a remote cluster's release and database id in the directory, if they have changed.
+    /// Stores a remote cluster's release, shard count and database id, if they have changed.
     pub(crate) async fn store(
         &self,
         cluster: &ClusterName,
@@ -125,6 +135,9 @@ impl Monitor {
     ) -> Result<(), Refusal> {
         let clusters = self.remotes.clusters();
         clusters.record_release(cluster, reached.release).await?;
+        clusters
+            .record_shard_count(cluster, &reached.database_id, reached.shard_count)
+            .await?;
         clusters
             .record_database_id(cluster, &reached.database_id)
             .await
@@ -182,6 +195,7 @@ impl Monitor {
                     ..Release::clone(&self.release)
                 }),
                 database_id: clusters.current().cluster_id.clone(),
+                shard_count: clusters.current().shard_count,
                 round_trip: Duration::ZERO,
             });
         }
@@ -192,6 +206,7 @@ impl Monitor {
         Ok(Reached {
             release,
             database_id: response.cluster_id,
+            shard_count: response.history_shard_count,
             round_trip: start.elapsed(),
         })
     }

@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use crate::cluster::{Cluster, register, settings, start_request, start_with_worker, until};
 
 /// Runs a command on `orders`. Returns its exit code, and its JSON output or its error text.
-async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
+pub async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
     let (code, mut pieces) = printed(cluster, &format!("{line} -n orders")).await;
     // Progress comes before the result.
     let result = pieces.iter().position(|text| text.starts_with(['{', '[']));

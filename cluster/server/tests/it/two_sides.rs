@@ -9,6 +9,7 @@ mod ledger;
 mod losing_side;
 mod nexus;
 mod pair;
+mod rebuilt;
 mod rejoin;
 mod retries;
 mod runs;

@@ -262,11 +262,9 @@ impl Controller {
     /// Returns the condition of the namespace's peer, with the evidence if it has failed.
     fn peer_condition(&self, member: &Member) -> (PeerCondition, Option<String>) {
         let peer = &member.peer;
-        let overdue = self
-            .deps
-            .probe
-            .unconfirmed_for(member.namespace.id.as_str());
-        match self.deps.cluster.monitor.liveness(peer, &self.patience()) {
+        let monitor = &self.deps.cluster.monitor;
+        let overdue = monitor.standby_overdue_for(&member.namespace);
+        match monitor.liveness(peer, &self.patience()) {
             Liveness::Down(evidence) => (
                 PeerCondition::Down,
                 Some(format!("{peer} is down: {evidence}")),

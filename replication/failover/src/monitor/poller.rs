@@ -1,4 +1,4 @@
-//! The job that stores each remote cluster's release, database id and time of last contact.
+//! The job that stores each remote cluster's release, database id, shard count and time of last contact.
 
 use std::{sync::Arc, time::Duration};
 

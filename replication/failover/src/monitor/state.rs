@@ -120,6 +120,16 @@ impl PeerState {
         Some(now.saturating_duration_since(self.signals.get(&signal)?.observed_at))
     }
 
+    /// Returns for how long a signal's silence has exceeded the patience.
+    pub fn overdue_for(
+        &self,
+        signal: Signal,
+        patience: &Patience,
+        now: Instant,
+    ) -> Option<Duration> {
+        self.signals.get(&signal)?.overdue_for(patience, now)
+    }
+
     pub fn liveness(&self, patience: &Patience, now: Instant) -> Liveness {
         let mut failures = Vec::new();
         let mut has_good_signal = false;
@@ -171,6 +181,14 @@ impl History {
         }
     }
 
+    fn overdue_for(&self, patience: &Patience, now: Instant) -> Option<Duration> {
+        if self.misses < patience.misses {
+            return None;
+        }
+        now.saturating_duration_since(self.received_at)
+            .checked_sub(patience.silence)
+    }
+
     fn failure(&self, signal: Signal, patience: &Patience, now: Instant) -> Option<String> {
         if self.observed_at < self.bad_since? + patience.confirmation {
             return None;
@@ -180,7 +198,7 @@ impl History {
             Signal::Services | Signal::Commits => "response",
         };
         let silence = now.saturating_duration_since(self.received_at);
-        if patience.misses <= self.misses && patience.silence <= silence {
+        if self.overdue_for(patience, now).is_some() {
             return Some(format!("no {name} for {:.1} s", silence.as_secs_f64()));
         }
         match &self.health {

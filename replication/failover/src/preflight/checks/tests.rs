@@ -28,6 +28,7 @@ fn healthy() -> Evidence {
         probe: Ok(Reached {
             database_id: name.into(),
             release: Some(Release::unannounced(FormatLevel::V2)),
+            shard_count: 4,
             round_trip: Duration::ZERO,
         }),
         facts: Ok(ClusterFacts {
