@@ -98,9 +98,11 @@ impl Endpoint {
                 (status, TEXT, format!("{}\n", lines.join("\n")))
             }
             "/health/active" => {
-                let (status, text) = self
-                    .active
-                    .respond(uri.query().unwrap_or_default(), state.is_ready());
+                let (status, text) = self.active.respond(
+                    uri.query().unwrap_or_default(),
+                    state.is_live,
+                    state.is_ready(),
+                );
                 (status, TEXT, format!("{text}\n"))
             }
             "/metrics" => (StatusCode::OK, Metrics::CONTENT_TYPE, self.exporter.text()),

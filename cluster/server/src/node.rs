@@ -5,6 +5,7 @@
 
 mod archival;
 mod context;
+mod database_watch;
 mod failover;
 mod format_level;
 mod ground;
@@ -174,8 +175,8 @@ impl Node {
             );
         }
         let running = roles::run(config, roles, &context, &membership, tasks).await?;
-        if let Some(probe) = &running.probe {
-            active.follow(probe.clone());
+        if let Some(monitor) = &running.monitor {
+            active.follow(monitor.clone(), membership.clone());
         }
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());

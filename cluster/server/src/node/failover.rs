@@ -34,6 +34,7 @@ pub(super) struct FailoverState {
     operations: OperationLog,
     polled_queues: PolledQueues,
     probe: Probe,
+    pub(super) monitor: Monitor,
     /// Set when the service is mounted, which owns it.
     service: OnceLock<Weak<Failovers>>,
 }
@@ -48,6 +49,13 @@ impl FailoverState {
         let (records, env) = (&context.store.record, &context.env);
         let tasks = tasks.child("failover");
         Arc::new(Self {
+            monitor: Monitor::new(
+                context.remotes(),
+                probe.clone(),
+                context.env.release.clone(),
+                context.settings.clone(),
+                tasks.clone(),
+            ),
             probe,
             service: OnceLock::new(),
             polled_queues: PolledQueues::start(
@@ -82,7 +90,7 @@ impl FailoverState {
             operations: self.operations.clone(),
             replaced: ReplacedCopies::new(context.store.record.clone()),
             roster: context.roster(membership),
-            cluster: self.local_cluster(context, shards, tasks),
+            cluster: self.local_cluster(context, shards),
             dead_letters: ReplicationDlq::new(
                 context.store.queue.clone(),
                 context.clusters.current_name(),
@@ -132,12 +140,7 @@ impl FailoverState {
         }));
     }
 
-    fn local_cluster(
-        &self,
-        context: &NodeContext,
-        shards: &ReplicationClient,
-        tasks: &Tasks,
-    ) -> LocalCluster {
+    fn local_cluster(&self, context: &NodeContext, shards: &ReplicationClient) -> LocalCluster {
         LocalCluster {
             verifications: VerificationStore::new(context.store.queue.clone()),
             settings: context.settings.clone(),
@@ -145,13 +148,7 @@ impl FailoverState {
             clusters: context.clusters.clone(),
             shards: shards.clone(),
             remotes: context.remotes(),
-            monitor: Monitor::new(
-                context.remotes(),
-                self.probe.clone(),
-                context.env.release.clone(),
-                context.settings.clone(),
-                tasks.clone(),
-            ),
+            monitor: self.monitor.clone(),
             env: context.env.clone(),
         }
     }

@@ -68,7 +68,7 @@ pub(super) struct Running {
     pub(super) readiness: Readiness,
     pub(super) shards: Option<Shards>,
     pub(super) gate: Option<Arc<dyn Gate>>,
-    pub(super) probe: Option<cluster_probe::Probe>,
+    pub(super) monitor: Option<replication_failover::Monitor>,
 }
 
 /// Handles on the internal services, wherever they are.
@@ -93,7 +93,7 @@ pub(super) async fn run(
         readiness: Readiness::new(),
         shards: None,
         gate: None,
-        probe: None,
+        monitor: None,
     };
     if roles.contains(&Role::Matching) {
         let service = MatchingService::new(MatchingDeps {
@@ -134,6 +134,15 @@ pub(super) async fn run(
     if roles.contains(&Role::Frontend) {
         frontend(config, context, membership, &clients, &mut running, tasks);
     }
+    if !config.membership.alone {
+        let watch = super::database_watch::DatabaseWatch {
+            membership: membership.clone(),
+            history: clients.history,
+            store: context.store.cluster.clone(),
+            shards: running.shards.clone(),
+        };
+        watch.start(tasks);
+    }
     Ok(running)
 }
 
@@ -147,7 +156,8 @@ fn clients(config: &NodeConfig, context: &NodeContext, membership: &Membership) 
             is_simulated: context.env.is_simulated,
             ..ChannelOptions::within_cluster()
         },
-    );
+    )
+    .watched();
     if config.membership.alone {
         return Clients {
             channels,
@@ -405,8 +415,8 @@ fn frontend(
         visibility: context.store.visibility.clone(),
     };
     let probe = hosts.start_probe(&context.metrics, tasks);
-    running.probe = Some(probe.clone());
     let failover = FailoverState::start(context, membership, probe, tasks);
+    running.monitor = Some(failover.monitor.clone());
     let frontend = Frontend::new(FrontendDeps {
         registry: context.registry.clone(),
         manager: context.manager.clone(),

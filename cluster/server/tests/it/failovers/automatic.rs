@@ -73,7 +73,11 @@ async fn armed_with(witness: Tasks, address: &str, options: &str) -> Sites {
         ("worker.failoverWebhookSecretFile", secret.to_str().unwrap()),
     ];
     let dynamic = settings(folder.path(), &values);
-    let west = start_with_worker("west", |c| c.dynamic = dynamic.clone()).await;
+    let west = start_with_worker("west", |config| {
+        config.dynamic = dynamic.clone();
+        config.metrics = Some(([127, 0, 0, 1], 0).into());
+    })
+    .await;
     let east = start_with_worker("east", |c| c.dynamic = dynamic.clone()).await;
     west.connect(&east).await;
     east.connect(&west).await;
@@ -307,4 +311,27 @@ async fn the_audit_log_names_each_loss_of_protection() {
     let asynchronous = "changed meridian.durability from sync:west,east to async";
     assert!(has("UpdateNamespace", asynchronous), "{log:#?}");
     stop([sites.west, sites.east]).await;
+}
+
+async fn health(cluster: &Cluster) -> String {
+    let address = cluster.node.metrics_address().unwrap().to_string();
+    let socket = env().network.connect(&address).await.unwrap();
+    crate::monitoring::get(socket, "/health/active?namespace=orders").await
+}
+
+#[tokio::test]
+async fn an_isolated_cluster_fails_the_health_route_without_a_write() {
+    simulate();
+    let sites = armed("").await;
+    sites.witness.kill().await;
+    tokio::time::sleep(Duration::from_secs(8)).await;
+    assert!(health(&sites.west).await.contains("200 OK"));
+    sites.east.node.kill().await;
+    tokio::time::sleep(Duration::from_secs(7)).await;
+    let response = health(&sites.west).await;
+    assert!(
+        response.contains("503") && response.contains("does not confirm"),
+        "{response}"
+    );
+    stop([sites.west]).await;
 }
