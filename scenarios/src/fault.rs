@@ -244,7 +244,10 @@ impl Hands<'_> {
                 slow,
                 calls,
             } => self.hurt_store(cluster, *fails, *slow, calls)?,
-            Action::MendStore { cluster } => self.hurt_store(cluster, 0.0, None, &[])?,
+            Action::FillStore { cluster } => self.fill_store(cluster)?,
+            Action::CutStore { cluster, service } => self.cut_store(cluster, service)?,
+            Action::MendStore { cluster } => self.mend_store(cluster)?,
+            Action::LoseConnections {} => self.lose_connections(),
             Action::Settings { to } => {
                 let mut clusters = self.world.clusters.iter();
                 clusters.try_for_each(|cluster| cluster.replace_settings(to))?;

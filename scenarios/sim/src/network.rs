@@ -128,6 +128,8 @@ struct Connection {
     ends: [Arc<Host>; 2],
     wire: Option<Arc<Wire>>,
     broken: CancellationToken,
+    /// Nothing arrives any more, not even its end.
+    is_lost: AtomicBool,
 }
 
 impl Hub {
@@ -195,6 +197,10 @@ impl Host {
         Arc::new(HostNetwork(self.clone()))
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
     pub(crate) fn count_store_call(&self) {
         self.hub.trace.activity.lock().store_calls += 1;
     }
@@ -258,6 +264,19 @@ impl Link {
     /// Lets every handshake fail, as it does when a certificate is refused, or succeed again. Open connections go on.
     pub fn refuse(&self, is_refusing: bool) {
         self.wire.is_refusing.store(is_refusing, Ordering::Relaxed);
+    }
+
+    /// Silences the open connections for good, without a reset. New connections work.
+    pub fn lose_connections(&self) {
+        for connection in self.hub.connections.lock().iter().filter_map(Weak::upgrade) {
+            if connection
+                .wire
+                .as_ref()
+                .is_some_and(|wire| Arc::ptr_eq(wire, &self.wire))
+            {
+                connection.is_lost.store(true, Ordering::Relaxed);
+            }
+        }
     }
 
     /// Breaks all connections once.
@@ -334,6 +353,7 @@ impl Network for HostNetwork {
                 ends: [self.0.clone(), door.host.clone()],
                 wire,
                 broken: CancellationToken::new(),
+                is_lost: AtomicBool::new(false),
             });
             hub.connections.lock().push(Arc::downgrade(&connection));
             let (here, there) = pair(&connection);

@@ -174,6 +174,11 @@ impl Server {
         }
     }
 
+    /// Makes its calls to the store time out, until [`Disk::reconnect`].
+    pub fn cut_store(&self) {
+        self.disk.cut_off(&self.plan.name);
+    }
+
     /// Its metrics in Prometheus' text format; `None` unless it serves.
     pub fn metrics(&self) -> Option<String> {
         self.ask(|node| node.metrics().text())

@@ -2,7 +2,7 @@
 //! acquisitions of shards, task queues and visibility fail or stall independently of one another.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -24,6 +24,8 @@ use crate::network::Host;
 
 /// How long a call of a store takes that has no trouble.
 const LATENCY: Duration = Duration::from_millis(1);
+/// How long a call waits for a store that it cannot reach, as with the SQL stores.
+const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The kinds of calls that can have a trouble of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,6 +82,8 @@ struct DiskInner {
     lists: Mutex<Option<MemoryStore>>,
     faults: Mutex<BTreeMap<StoreCall, StoreFaults>>,
     is_down: AtomicBool,
+    /// The names of the processes that cannot reach it.
+    cut_off: Mutex<BTreeSet<String>>,
     backup: Mutex<Option<MemoryStore>>,
 }
 
@@ -91,6 +95,7 @@ impl Disk {
             lists: Mutex::default(),
             faults: Mutex::default(),
             is_down: AtomicBool::new(false),
+            cut_off: Mutex::default(),
             backup: Mutex::default(),
         }))
     }
@@ -169,6 +174,15 @@ impl Disk {
         self.0.is_down.store(is_down, Ordering::Relaxed);
     }
 
+    /// Lets every process reach it again.
+    pub fn reconnect(&self) {
+        self.0.cut_off.lock().clear();
+    }
+
+    pub(crate) fn cut_off(&self, process: &str) {
+        self.0.cut_off.lock().insert(process.to_owned());
+    }
+
     /// The store as a process sees it, as long as it lives.
     pub(crate) fn store_of(&self, host: &Arc<Host>) -> Store {
         let store = self.with_lists(self.rows().store());
@@ -201,7 +215,16 @@ impl Observer for DiskOfHost {
         let host = self.host.clone();
         Some(Box::pin(async move {
             tokio::time::sleep(LATENCY).await;
+            let is_cut_off = disk.0.cut_off.lock().contains(host.name());
             let fate = match faults {
+                _ if is_cut_off => {
+                    tokio::time::sleep(CALL_TIMEOUT).await;
+                    if is_write {
+                        Fate::UndoneUntold
+                    } else {
+                        Fate::Refused
+                    }
+                }
                 _ if disk.0.is_down.load(Ordering::Relaxed) => Fate::Refused,
                 Some(faults) => faults.strike(&random, is_write).await,
                 None => Fate::Done,

@@ -70,6 +70,49 @@ impl Hands<'_> {
         Ok(())
     }
 
+    pub(super) fn fill_store(&mut self, cluster: &str) -> anyhow::Result<()> {
+        let disk = self.world.cluster(cluster)?.disk();
+        disk.ok_or_else(|| only_simulated("filling a store"))?
+            .rows()
+            .set_full(true);
+        Ok(())
+    }
+
+    pub(super) fn cut_store(&mut self, cluster: &str, service: &str) -> anyhow::Result<()> {
+        let world = self.world.cluster_mut(cluster)?;
+        world.is_hurt = true;
+        let Some(process) = world
+            .processes
+            .iter()
+            .rfind(|process| process.serves(service))
+        else {
+            anyhow::bail!("no process of {cluster} runs the service {service:?}");
+        };
+        process
+            .simulated()
+            .ok_or_else(|| only_simulated("cutting off a store"))?
+            .cut_store();
+        Ok(())
+    }
+
+    pub(super) fn mend_store(&mut self, cluster: &str) -> anyhow::Result<()> {
+        if let Some(disk) = self.world.cluster(cluster)?.disk() {
+            disk.rows().set_full(false);
+            disk.reconnect();
+        }
+        self.hurt_store(cluster, 0.0, None, &[])
+    }
+
+    pub(super) fn lose_connections(&self) {
+        for link in self
+            .world
+            .all_links()
+            .filter_map(|link| link.simulated_if_whole())
+        {
+            link.lose_connections();
+        }
+    }
+
     /// Returns at a moment at which the loss of one simulated disk would lose no write.
     pub(super) async fn until_replicated(&self) -> anyhow::Result<()> {
         let disks: Vec<_> = self

@@ -88,6 +88,9 @@ fn keeps_stored_data(action: &Action) -> bool {
                 | Action::Reconnect { .. }
                 | Action::SetClock { .. }
                 | Action::HurtStore { .. }
+                | Action::FillStore { .. }
+                | Action::CutStore { .. }
+                | Action::LoseConnections {}
                 | Action::MendStore { .. }
                 | Action::ExpectActive { .. }
                 | Action::ExpectLogged { .. }

@@ -8,7 +8,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -47,6 +50,7 @@ pub use run_damage::{RowDamage, RunRow};
 pub struct MemoryStore {
     state: Arc<Mutex<State>>,
     capabilities: Capabilities,
+    is_full: Arc<AtomicBool>,
 }
 
 /// The history nodes of a tree, by branch and first event, each with the number of its write.
@@ -124,6 +128,7 @@ impl MemoryStore {
         Self {
             state: Arc::default(),
             capabilities,
+            is_full: Arc::default(),
         }
     }
 
@@ -151,7 +156,17 @@ impl MemoryStore {
         Self {
             state: Arc::new(Mutex::new(state)),
             capabilities: self.capabilities,
+            is_full: Arc::default(),
         }
+    }
+
+    /// Rejects the commits that add events, as a full volume does. Updates in place still succeed.
+    pub fn set_full(&self, is_full: bool) {
+        self.is_full.store(is_full, Ordering::Relaxed);
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::Relaxed)
     }
 
     /// The tasks of all task queues, for checks.

@@ -3,7 +3,7 @@
 use std::{
     io,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     task::{Context, Poll},
 };
 
@@ -85,13 +85,21 @@ fn arrivals(
             () = connection.broken.cancelled() => {
                 Some((Err(io::ErrorKind::ConnectionReset.into()), None))
             }
-            bytes = arriving.arrive() => Some((Ok(bytes?), Some(arriving))),
+            bytes = arriving.arrive_unless_lost() => Some((Ok(bytes?), Some(arriving))),
         }
     })
     .boxed()
 }
 
 impl Arriving {
+    async fn arrive_unless_lost(&mut self) -> Option<Bytes> {
+        let piece = self.arrive().await;
+        if self.connection.is_lost.load(Ordering::Relaxed) {
+            return std::future::pending().await;
+        }
+        piece
+    }
+
     /// Waits for the next piece. Pieces that left at the same time arrive as one.
     async fn arrive(&mut self) -> Option<Bytes> {
         let (left, first) = match self.next.take() {
@@ -155,6 +163,9 @@ impl End {
         ));
         let leaving = self.leaving.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
         let sent = leaving.send((Instant::now(), bytes));
+        if self.connection.is_lost.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
     }
 }

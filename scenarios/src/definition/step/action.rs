@@ -321,7 +321,21 @@ pub enum Action {
         #[serde(default)]
         calls: Vec<StoreCalls>,
     },
-    /// Ends the faults of `hurt_store`.
+    /// Fills the volume of a cluster's database, which then rejects new events. Simulation only.
+    FillStore {
+        /// The cluster.
+        cluster: String,
+    },
+    /// Makes every database call of one process time out. Simulation only.
+    CutStore {
+        /// The cluster.
+        cluster: String,
+        /// Selects the last process that runs this service.
+        service: String,
+    },
+    /// Silences the open connections between the clusters and to the witness, without a reset. New connections work. Simulation only.
+    LoseConnections {},
+    /// Ends the faults of `hurt_store`, `fill_store` and `cut_store`.
     MendStore {
         /// The cluster.
         cluster: String,

@@ -48,6 +48,8 @@ impl Action {
             | Self::Restart { cluster }
             | Self::SetClock { cluster, .. }
             | Self::HurtStore { cluster, .. }
+            | Self::FillStore { cluster }
+            | Self::CutStore { cluster, .. }
             | Self::MendStore { cluster }
             | Self::Backup { cluster, .. }
             | Self::Restore { cluster }
@@ -79,6 +81,7 @@ impl Action {
             | Self::Reconnect { .. }
             | Self::StopStore {}
             | Self::StartStore {}
+            | Self::LoseConnections {}
             | Self::WaitConverged { .. } => vec![],
         }
     }
@@ -93,6 +96,9 @@ impl Action {
                 within: Some(_), ..
             }
             | Self::HurtStore { .. }
+            | Self::FillStore { .. }
+            | Self::CutStore { .. }
+            | Self::LoseConnections {}
             | Self::RestoreUntold { .. }
             | Self::ReplaceDatabase { .. }
             | Self::DamageRows { .. }
@@ -156,6 +162,9 @@ impl Action {
                 | Self::Freeze { .. }
                 | Self::StopStore {}
                 | Self::HurtStore { .. }
+                | Self::FillStore { .. }
+                | Self::CutStore { .. }
+                | Self::LoseConnections {}
                 | Self::Restore { .. }
                 | Self::RestoreUntold { .. }
                 | Self::ReplaceDatabase { .. }
@@ -214,6 +223,13 @@ impl Action {
                     false => format!(" of kinds {calls:?}"),
                 };
                 format!("the store of {cluster} fails {percent:.0} % of calls{kinds}{slow}")
+            }
+            Self::FillStore { cluster } => format!("the store of {cluster} is full"),
+            Self::CutStore { cluster, service } => {
+                format!("a {service} host of {cluster} cannot reach its store")
+            }
+            Self::LoseConnections {} => {
+                "the connections between the clusters fall silent".to_owned()
             }
             Self::MendStore { cluster } => format!("the store of {cluster} recovers"),
             Self::Settings { .. } => "change the dynamic configuration".to_owned(),

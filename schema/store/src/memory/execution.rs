@@ -49,6 +49,14 @@ impl ExecutionStore for MemoryStore {
         if self.capabilities == Capabilities::WEAKEST {
             check_sizes(&batch)?;
         }
+        if self.is_full()
+            && batch
+                .updates
+                .iter()
+                .any(|update| !update.history.is_empty())
+        {
+            return Err(CommitError::Full("no space left".to_owned()));
+        }
         let mut batch = batch;
         let mut state = self.state();
         state.check_follows(&batch)?;
