@@ -75,6 +75,10 @@ pub(crate) async fn run(
             fire(item, &host, now);
         }
         drop(due);
+        if mutant::is(Mutant::TimerEarly) {
+            // A window that is loaded early sets the same timer again, which would stop a simulated clock.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
         let first = timers.first();
         let asleep = async {
             match first {
