@@ -364,11 +364,9 @@ impl Drill {
             };
             match &mut step.action {
                 Action::Run { length, .. } => shorten(length),
-                Action::Overload {
-                    measure, length, ..
-                } => {
-                    shorten(measure);
-                    shorten(length);
+                Action::Overload(step) => {
+                    shorten(&mut step.measure);
+                    shorten(&mut step.length);
                 }
                 Action::StartTimers {
                     shortest,

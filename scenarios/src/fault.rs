@@ -289,24 +289,17 @@ impl Hands<'_> {
                 cluster,
                 certificate,
             } => return self.expect_refused(cluster, *certificate).await,
-            Action::Overload {
-                cluster,
-                measure,
-                times,
-                activities,
-                length,
-                goodput_min_percent,
-                memory_max_mb,
-            } => {
+            Action::Overload(step) => {
                 let plan = overload::Plan {
-                    times: *times,
-                    activities: *activities,
-                    measure: measure.get(),
-                    length: length.get(),
-                    goodput_min_percent: *goodput_min_percent,
-                    memory_max_mb: *memory_max_mb,
+                    times: step.times,
+                    activities: step.activities,
+                    measure: step.measure.get(),
+                    length: step.length.get(),
+                    goodput_min_percent: step.goodput_min_percent,
+                    memory_max_mb: step.memory_max_mb,
                 };
-                let (side, world) = (self.side(cluster)?, self.world.cluster(cluster)?);
+                let side = self.side(&step.cluster)?;
+                let world = self.world.cluster(&step.cluster)?;
                 let clock = self.timeline.clock();
                 return Ok(overload::run(side, world, self.oracle, clock, &plan).await);
             }

@@ -1,6 +1,9 @@
 //! Reads serde types from source code: their keys, types, defaults and doc comments.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use heck::{ToKebabCase, ToLowerCamelCase, ToSnakeCase};
 use quote::ToTokens;
@@ -23,8 +26,11 @@ pub struct Variant {
     pub doc: String,
     pub fields: Vec<Field>,
     is_default: bool,
+    /// In a tagged enum, the struct whose fields stand beside the tag.
+    wraps: Option<Shape>,
 }
 
+#[derive(Clone)]
 pub struct Field {
     pub key: String,
     pub aliases: Vec<String>,
@@ -80,6 +86,20 @@ impl Types {
         for (path, file) in folders.iter().flat_map(|f| parse_files(f, &filter)) {
             let found = file.items.iter();
             definitions.extend(found.filter_map(|item| definition(item, &file, &path)));
+        }
+        let structs = BTreeMap::from_iter(
+            definitions
+                .iter()
+                .map(|d| (d.name.clone(), d.fields.clone())),
+        );
+        for variant in definitions.iter_mut().flat_map(|d| &mut d.variants) {
+            if let Some(fields) = variant
+                .wraps
+                .as_ref()
+                .and_then(|shape| structs.get(shape.innermost()))
+            {
+                variant.fields.clone_from(fields);
+            }
         }
         Self(definitions)
     }
@@ -229,7 +249,13 @@ fn definition(item: &Item, file: &syn::File, path: &Path) -> Option<Definition> 
         Item::Enum(item) => {
             let variants = item.variants.iter().map(|variant| {
                 let serde = Serde::of(&variant.attrs);
+                let is_tagged = Serde::of(&item.attrs).get("tag").is_some();
+                let wrapped = variant
+                    .fields
+                    .iter()
+                    .find(|field| is_tagged && field.ident.is_none());
                 Variant {
+                    wraps: wrapped.map(|field| shape(&field.ty)),
                     key: serde.key(&variant.ident, &Serde::of(&item.attrs)),
                     aliases: serde.all("alias"),
                     doc: doc(&variant.attrs),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{Line, words::*};
+use super::{Line, OverloadStep, words::*};
 use crate::definition::Span;
 
 /// The action of a step. Each is finished before the next begins, while the load goes on.
@@ -431,24 +431,7 @@ pub enum Action {
         certificate: Untrusted,
     },
     /// Starts workflows at a multiple of the cluster's capacity, and checks that work completes.
-    Overload {
-        /// Cluster to call.
-        cluster: String,
-        /// How long the peak throughput is measured first.
-        measure: Span,
-        /// Start rate during the overload, as a multiple of the peak.
-        times: u32,
-        /// Number of activities per workflow.
-        activities: u32,
-        /// Duration of the overload.
-        #[serde(rename = "for")]
-        length: Span,
-        /// Minimum completion rate during the overload, in percent of the peak.
-        /// The peak is scaled down if the machine has less CPU capacity during the overload.
-        goodput_min_percent: u32,
-        /// Maximum memory of the cluster's processes, in MB.
-        memory_max_mb: u64,
-    },
+    Overload(OverloadStep),
     /// Starts workflows that each wait for one timer. The durations are spread evenly.
     StartTimers {
         /// Cluster to call.

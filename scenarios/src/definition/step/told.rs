@@ -1,6 +1,6 @@
 //! What steps are called, and whom they concern.
 
-use super::{Action, Flow};
+use super::{Action, Flow, OverloadStep};
 use crate::definition::World;
 
 impl Action {
@@ -36,7 +36,7 @@ impl Action {
             | Self::Mend { from, to } => vec![from, to],
             Self::Wipe { cluster } => vec![cluster],
             Self::Kill { cluster, .. }
-            | Self::Overload { cluster, .. }
+            | Self::Overload(OverloadStep { cluster, .. })
             | Self::StartTimers { cluster, .. }
             | Self::StartBatch { cluster, .. }
             | Self::ExpectBatch { cluster, .. }
@@ -120,7 +120,7 @@ impl Action {
             | Self::RotateTokens {}
             | Self::ChangeGossipKey { .. }
             | Self::ExpectRefused { .. } => true,
-            Self::Overload { .. } => {
+            Self::Overload(_) => {
                 let mut settings = world.settings.keys();
                 !settings.any(|name| name.to_lowercase().ends_with("rps"))
             }
@@ -361,7 +361,7 @@ impl Action {
             } => {
                 format!("{cluster} rejects a client certificate: {certificate:?}")
             }
-            Self::Overload { cluster, times, .. } => {
+            Self::Overload(OverloadStep { cluster, times, .. }) => {
                 format!("start workflows on {cluster} at {times} times its peak rate")
             }
             Self::StartTimers { count, .. } => format!("start {count} timers"),
