@@ -30,6 +30,7 @@ pub async fn get(mut socket: impl AsyncRead + AsyncWrite + Unpin, path: &str) ->
     let mut answer = Vec::new();
     // Whoever is refused may learn it while writing or reading.
     let _ = socket.write_all(request.as_bytes()).await;
+    let _ = socket.flush().await;
     let _ = socket.read_to_end(&mut answer).await;
     String::from_utf8(answer).unwrap()
 }
