@@ -26,6 +26,8 @@ use tokio::time::Instant;
 
 /// A result that is older is not current.
 pub(crate) const CURRENT_WITHIN: Duration = Duration::from_secs(120);
+/// Peers send this detail, and have no field for it.
+const PREDATES_FAILOVER: &str = "the result predates the last change of active cluster";
 /// How long a decoded record is reused while no newer one is stored. A deletion or a database
 /// rollback does not show in the ids of the messages.
 const REUSED_WITHIN: Duration = Duration::from_millis(250);
@@ -366,7 +368,7 @@ impl Results {
                 "comparing shards that were reloaded or fell behind: {runs} read, {shards} left"
             )
         } else if is_catching_up {
-            "the result predates the last change of active cluster".to_owned()
+            PREDATES_FAILOVER.to_owned()
         } else if is_current {
             let runs = requested.map(runs_read);
             runs.map(|runs| format!("a requested full pass is running: {runs} read"))
@@ -394,6 +396,11 @@ impl Results {
             is_resent: run.is_resent,
         }
     }
+}
+
+/// Whether the result would be current, had the active cluster not changed since.
+pub fn only_predates_failover(result: &Verification) -> bool {
+    result.state() == State::Verified && result.is_catching_up && result.detail == PREDATES_FAILOVER
 }
 
 /// Whether writes from before the last change of active cluster may not have been compared.

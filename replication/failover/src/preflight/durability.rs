@@ -93,6 +93,20 @@ impl Standby<'_> {
     }
 }
 
+/// Whether both clusters report, under one failover version, that the target confirms every write.
+pub(super) fn is_guaranteed_by_both(evidence: &Evidence) -> bool {
+    let (Ok(source), Ok(target)) = (&evidence.source.facts, &evidence.target.facts) else {
+        return false;
+    };
+    // The check is unknown until a new standby has stored a watermark, which only shows whether its
+    // database was restored. After a restore the verification compares the shards again.
+    let is_standby =
+        |check: &CheckResult| check.name == DURABILITY && check.status() != CheckStatus::Fail;
+    source.is_guaranteed == Some(true)
+        && source.failover_version == target.failover_version
+        && target.checks.iter().any(is_standby)
+}
+
 /// Corrects a `durability` check of the target with what the active cluster reports.
 ///
 /// With automatic failover, the active cluster can continue alone without the target's knowledge.

@@ -212,6 +212,17 @@ async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
 }
 
 #[tokio::test]
+async fn an_armed_namespace_is_ready_before_the_verification_has_followed_a_move() {
+    simulate();
+    let sites = armed("").await;
+    tokio::time::sleep(Duration::from_secs(40)).await;
+    expect(&sites.west, 0, "namespace switchover --to east").await;
+    assert_eq!(state(&sites.east).await, "armed");
+    expect(&sites.east, 0, "readiness").await;
+    stop([sites.west, sites.east]).await;
+}
+
+#[tokio::test]
 async fn two_pairs_with_the_same_names_share_a_witness() {
     simulate();
     let (witness, address) = start_witness(MemoryStore::new().store()).await;

@@ -8,9 +8,10 @@ use proto_replication::{
     LAG_MAX,
     meridian::replication::v1::{Verification, verification::State},
 };
-use replication_verify::completeness;
+use replication_verify::{completeness, results::only_predates_failover};
 
 use crate::preflight::{
+    durability::is_guaranteed_by_both,
     evidence::{Evidence, Side, StoredResults, Streams, TARGET_DATABASE},
     finding::Finding,
     names::REPLICATION_DLQ,
@@ -174,6 +175,12 @@ fn stored_runs(evidence: &Evidence, stored: &StoredResults) -> Result<Finding, F
         .flat_map(|side| &side.facts);
     if sides.any(|facts| 0 < facts.replication_dead_letters) || 0 < result.dead_letters {
         return Err(Finding::unknown("dead letters may hold writes", REMEDY));
+    }
+    // The guarantee rests on a comparison of its own, made at or after the change of active cluster.
+    if only_predates_failover(result) && is_guaranteed_by_both(evidence) {
+        return Ok(Finding::pass(
+            "the standby has confirmed every write since it was compared",
+        ));
     }
     match (is_verified(result), result.detail.as_str()) {
         (true, _) => Ok(Finding::pass(
