@@ -99,6 +99,15 @@ def check_rejected_values(release: Release) -> None:
         assert result.returncode != 0 and message in result.stderr, (value, result.stderr)
 
 
+def check_service_values() -> None:
+    command = ["helm", "template", str(CHART), "-f", str(CHART / "examples/west.yaml")]
+    command.append("--set=server.image.repository=meridian,web.enabled=true")
+    for service in ["server.frontend.service", "server.frontend.peerService", "web.service"]:
+        rendered = run(*command, f"--set={service}.type=NodePort,{service}.port=81,{service}.nodePort=30081")
+        (manifest,) = (text for text in rendered.split("\n---\n") if "nodePort: 30081" in text)
+        assert "type: NodePort" in manifest and "port: 81," in manifest, manifest
+
+
 def apply_platform(kube: Kubernetes, *flags: str) -> Any:
     """Installs or upgrades the release of platform-values.yaml, and returns its schema job."""
     values = Path(__file__).resolve().with_name("platform-values.yaml")
@@ -154,6 +163,7 @@ def main() -> None:
         west = Release(kube, "west", "127.0.1", "web.enabled=true,serviceAccount.create=true,pairing.podLabels.egress=peer")
         east = Release(kube, "east", "127.0.2", "server.singleProcess=true,schema.useHelmHooks=false")
         check_rejected_values(west)
+        check_service_values()
         box.mount(box.write("hosts", f"127.0.0.1 localhost\n{west.hosts}{east.hosts}"), Path("/etc/hosts"))
         for release in (west, east):
             database.create(release.name)

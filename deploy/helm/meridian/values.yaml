@@ -37,6 +37,7 @@ server:
   podDisruptionBudget: {}
 
   frontend:
+    # Each service also takes a nodePort, unless its type is ClusterIP. Here it applies to `port`.
     service: { type: ClusterIP, port: 7233, httpPort: 7243, annotations: {} }
     # For other clusters and operators. It exists if tls.peer is set.
     peerService: { type: ClusterIP, port: 7237, annotations: {} }
@@ -111,6 +112,8 @@ pairing:
 web:
   enabled: false
   replicaCount: 1
+  # Also takes nodePort and loadBalancerIP.
+  service: { type: ClusterIP, port: 8080, annotations: {} }
   image: { repository: temporalio/ui, tag: latest, pullPolicy: IfNotPresent }
   resources: {}
   additionalEnv: []

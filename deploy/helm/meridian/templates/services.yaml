@@ -10,7 +10,7 @@ spec:
   {{- end }}
   selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
   ports:
-    - { name: grpc, port: {{ $frontend.service.port }}, targetPort: grpc }
+    - { name: grpc, port: {{ $frontend.service.port }}, targetPort: grpc{{ with $frontend.service.nodePort }}, nodePort: {{ . }}{{ end }} }
     - { name: http, port: {{ $frontend.service.httpPort }}, targetPort: http }
 {{- if .Values.server.tls.peer }}
 ---
@@ -25,7 +25,7 @@ spec:
   {{- end }}
   selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
   ports:
-    - { name: peer, port: {{ $frontend.peerService.port }}, targetPort: peer }
+    - { name: peer, port: {{ $frontend.peerService.port }}, targetPort: peer{{ with $frontend.peerService.nodePort }}, nodePort: {{ . }}{{ end }} }
 {{- end }}
 ---
 apiVersion: v1

@@ -35,12 +35,19 @@ spec:
             - { name: http, containerPort: 8080 }
           readinessProbe:
             tcpSocket: { port: http }
+{{- /* `helm upgrade --reuse-values` from an earlier chart has no web.service. */}}
+{{- $service := $web.service | default dict }}
 ---
 apiVersion: v1
 kind: Service
 metadata: {{- include "meridian.metadata" (list . "web") | nindent 2 }}
+  annotations: {{ toJson ($service.annotations | default dict) }}
 spec:
+  type: {{ $service.type | default "ClusterIP" }}
+  {{- with $service.loadBalancerIP }}
+  loadBalancerIP: {{ quote . }}
+  {{- end }}
   selector: {{- $labels | nindent 4 }}
   ports:
-    - { name: http, port: 8080, targetPort: http }
+    - { name: http, port: {{ $service.port | default 8080 }}, targetPort: http{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }} }
 {{- end }}
