@@ -12,7 +12,10 @@ use scylla::{
     cluster::{NodeAddr, metadata::Peer},
     deserialize::row::DeserializeRow,
     errors::ExecutionError,
-    policies::{host_filter::HostFilter, load_balancing::DefaultPolicy},
+    policies::{
+        host_filter::HostFilter, load_balancing::DefaultPolicy,
+        speculative_execution::SimpleSpeculativeExecutionPolicy,
+    },
     response::query_result::QueryResult,
     serialize::row::SerializeRow,
     statement::{Consistency, SerialConsistency, Statement, prepared::PreparedStatement},
@@ -26,8 +29,14 @@ use crate::{
 
 /// The deadline of operations that wait for every node: the first connection and schema changes.
 pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(90);
-/// An idle connection is probed this often, and closed if the probe takes as long again.
-const KEEPALIVE: Duration = Duration::from_secs(10);
+/// How often each connection is probed. A frozen node remains the coordinator of its partitions
+/// until a probe fails, and most commits write to several partitions. The driver logs a warning
+/// for one second or less.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1_100);
+/// A connection is closed if a probe takes this long.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A read that takes this long is also sent to a second coordinator.
+const SPECULATE_AFTER: Duration = Duration::from_millis(500);
 /// How often the hosts are resolved if requests go only to them.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -49,8 +58,8 @@ impl Session {
             .default_execution_profile_handle(profile(&options).into_handle())
             .connection_timeout(options.connect_timeout)
             .pool_size(PoolSize::PerHost(options.connections))
-            .keepalive_interval(KEEPALIVE)
-            .keepalive_timeout(KEEPALIVE)
+            .keepalive_interval(KEEPALIVE_INTERVAL)
+            .keepalive_timeout(KEEPALIVE_TIMEOUT)
             .keyspaces_to_fetch([&options.keyspace])
             .tls_context(options.tls.clone().map(|tls| tls.0));
         if let Some((user, password)) = &options.credentials {
@@ -78,6 +87,27 @@ impl Session {
         let prepared = within(self.options.read_timeout, prepare).await;
         let mut prepared = prepared.map_err(error::of_repeatable)?;
         prepared.set_is_idempotent(true);
+        Ok(prepared)
+    }
+
+    /// Prepares a read that the driver also sends to a second node if the first is slow.
+    ///
+    /// Not for serial reads, whose copies would contend in Paxos, and not for writes, whose slower
+    /// copy could be applied after the caller's next write.
+    pub(crate) async fn prepare_speculative(
+        &self,
+        cql: String,
+    ) -> Result<PreparedStatement, StoreError> {
+        let policy = SimpleSpeculativeExecutionPolicy {
+            max_retry_count: 1,
+            retry_interval: SPECULATE_AFTER,
+        };
+        let speculative = profile(&self.options)
+            .to_builder()
+            .speculative_execution_policy(Some(Arc::new(policy)))
+            .build();
+        let mut prepared = self.prepare(cql).await?;
+        prepared.set_execution_profile_handle(Some(speculative.into_handle()));
         Ok(prepared)
     }
 

@@ -117,6 +117,7 @@ impl Statements {
     async fn prepare(session: &Session, name: &str) -> Result<Self, StoreError> {
         let table = format!("\"{}\".{name}", session.options.keyspace);
         let prepare = |cql| session.prepare(cql);
+        let speculative = |cql| session.prepare_speculative(cql);
         let (row, range) = ("part = ? AND key = ?", "part = ? AND key >= ? AND key < ?");
         // `UPDATE` stores only the cell. `INSERT` would keep the row alive after a marker expires.
         let put = format!("UPDATE {table} USING TTL ? SET value = ? WHERE {row}");
@@ -126,19 +127,19 @@ impl Statements {
         let first_rows = format!("SELECT part, key, value FROM {table} PER PARTITION LIMIT 1");
         let partitions =
             format!("SELECT DISTINCT token(part), part FROM {table} WHERE token(part) > ? LIMIT ?");
-        let get = prepare(format!("SELECT value FROM {table} WHERE {row}")).await?;
+        let get = format!("SELECT value FROM {table} WHERE {row}");
         let mut statements = Self {
-            get_serial: get.clone(),
-            get,
-            rows: prepare(rows).await?,
-            keys: prepare(format!("{keys} LIMIT ?")).await?,
-            keys_reversed: prepare(format!("{keys} ORDER BY key DESC LIMIT ?")).await?,
+            get_serial: prepare(get.clone()).await?,
+            get: speculative(get).await?,
+            rows: speculative(rows).await?,
+            keys: speculative(format!("{keys} LIMIT ?")).await?,
+            keys_reversed: speculative(format!("{keys} ORDER BY key DESC LIMIT ?")).await?,
             put_if_equal: prepare(format!("{put} IF value = ?")).await?,
             put_if_absent: prepare(format!("{put} IF value IN (null, 0x{MARKER:02x})")).await?,
             put: prepare(put).await?,
             delete_range: prepare(format!("DELETE FROM {table} WHERE {range}")).await?,
-            first_rows: prepare(first_rows).await?,
-            partitions: prepare(partitions).await?,
+            first_rows: speculative(first_rows).await?,
+            partitions: speculative(partitions).await?,
         };
         let serial = session.serial_read_level();
         statements.get_serial.set_consistency(serial);
