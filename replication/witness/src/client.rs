@@ -252,3 +252,6 @@ where
     let response = grpc.unary(request, path, ProstCodec::default()).await?;
     Ok(response.into_inner())
 }
+
+#[cfg(test)]
+mod tests;
