@@ -7,6 +7,7 @@ mod definitions;
 mod deployments;
 mod handover;
 mod inspect;
+mod inventory;
 mod job;
 mod journal;
 mod outage;
@@ -16,7 +17,7 @@ mod schedules;
 mod site;
 mod system_workflow;
 
-use std::{process::ExitCode, time::Duration};
+use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::ensure;
 use clap::Args;
@@ -25,6 +26,7 @@ use proto_messages::temporal::api::{
 };
 
 use self::{
+    inventory::OnMissing,
     job::Job,
     report::{MigrationOutcome, MigrationReport, NamespaceMigration},
     site::Site,
@@ -55,12 +57,16 @@ pub struct MigrateArgs {
     /// Print the missing settings and what cannot move, and change nothing.
     #[arg(long)]
     pub dry_run: bool,
-    /// Make Meridian active once it has every run, and move the schedules.
+    /// Make Meridian active once the runs are copied, and move the schedules.
     #[arg(long)]
     pub handover: bool,
     /// Make Temporal active again, and move the schedules back.
     #[arg(long, conflicts_with = "handover")]
     pub back: bool,
+    /// Export of the runs in Temporal's database; see docs/guides/migrate-from-temporal.md. Without
+    /// it, runs that Temporal's visibility store does not list stay behind.
+    #[arg(long, value_name = "FILE", conflicts_with = "back")]
+    pub inventory: Option<PathBuf>,
     /// Resume a schedule even if the workflow that it started before the move is still running.
     #[arg(long)]
     pub allow_overlap: bool,
@@ -155,7 +161,7 @@ async fn namespaces(args: &MigrateArgs, site: &Site) -> anyhow::Result<Vec<Strin
     Ok(names)
 }
 
-/// Inspects the namespace and, if Temporal is active, gives Meridian a complete replica.
+/// Inspects the namespace and, unless it moves back, copies its runs to Meridian.
 async fn prepare(
     job: &Job<'_>,
     may_change: bool,
@@ -171,14 +177,24 @@ async fn prepare(
             true => MigrationOutcome::Moved,
             false => MigrationOutcome::Unchanged,
         };
-        return Ok(());
+    } else {
+        result.contents = Some(inspect::namespace(job, active).await?);
+        if may_change && !job.is_blocked() && !job.args.back {
+            replicate::run(job).await?;
+            result.outcome = MigrationOutcome::Replicated;
+        }
     }
-    result.contents = Some(inspect::namespace(job, active).await?);
-    if job.findings.borrow().iter().any(|f| f.blocks) {
+    // Temporal can still send the runs that an earlier handover left behind.
+    if !job.args.back {
+        let action = if may_change && !job.is_blocked() {
+            OnMissing::Copy
+        } else {
+            OnMissing::Count
+        };
+        result.inventory = inventory::check(job, action).await?;
+    }
+    if job.is_blocked() {
         result.outcome = MigrationOutcome::Blocked;
-    } else if may_change && !job.args.back {
-        replicate::run(job).await?;
-        result.outcome = MigrationOutcome::Replicated;
     }
     Ok(())
 }
@@ -186,7 +202,7 @@ async fn prepare(
 /// Hands the namespace over if that was requested. In any case, restores what an earlier command
 /// left in the journal.
 async fn complete(job: &Job<'_>, result: &mut NamespaceMigration) -> anyhow::Result<()> {
-    use MigrationOutcome::{Inspected, Moved, Replicated, Unchanged};
+    use MigrationOutcome::{Inspected, Moved, Replicated};
     if result.active_cluster.is_none() {
         return Ok(());
     }
@@ -198,7 +214,8 @@ async fn complete(job: &Job<'_>, result: &mut NamespaceMigration) -> anyhow::Res
     let restored = async {
         let active = handover::settled(job).await?;
         result.active_cluster = Some(active.name.clone());
-        if active.name == job.target().name && result.outcome != Unchanged {
+        // A namespace that moved earlier keeps its outcome, which may be a failed inventory check.
+        if active.name == job.target().name && matches!(result.outcome, Inspected | Replicated) {
             result.outcome = Moved;
         }
         result.waiting_schedules = handover::restore(job, active).await?;

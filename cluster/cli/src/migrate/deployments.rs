@@ -37,7 +37,9 @@ pub(super) async fn names(job: &Job<'_>, site: &Site) -> anyhow::Result<Vec<Stri
 }
 
 pub(super) async fn save(journal: &Journal<'_>) -> anyhow::Result<()> {
-    for name in names(journal.job, journal.site).await? {
+    let mut all = journal.job.inventory_deployments.borrow().clone();
+    all.extend(names(journal.job, journal.site).await?);
+    for name in all {
         let Some(info) = describe(journal, &name).await? else {
             continue;
         };

@@ -133,7 +133,7 @@ pub(super) async fn namespace(job: &Job<'_>, active: &Site) -> anyhow::Result<Na
     let endpoints = definitions::endpoints(active).await?;
     let contents = NamespaceContents {
         runs: count(job, active, String::new()).await?,
-        schedules: schedules::ids(job, active).await?.len(),
+        schedules: schedules::count(job, active).await?,
         search_attributes: definitions::search_attributes(job, active).await?.len(),
         nexus_endpoints: endpoints.len(),
         deployments: deployments::names(job, active).await?.len(),

@@ -1,6 +1,6 @@
 //! The migration of one namespace: its two clusters, its progress lines, and its waits.
 
-use std::{cell::RefCell, fmt::Display, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, fmt::Display, time::Duration};
 
 use anyhow::Context;
 use proto_messages::{
@@ -27,7 +27,7 @@ use crate::output;
 
 /// The type, task queue and namespace division of the command's own workflows. No worker runs
 /// them, and the division keeps them out of workflow lists.
-const OWN: &str = "meridian-migrate";
+pub(super) const OWN: &str = "meridian-migrate";
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) const FIRST_REPORT: Duration = Duration::from_secs(2);
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(10);
@@ -40,6 +40,10 @@ pub(super) struct Job<'a> {
     pub namespace_id: String,
     pub identity: String,
     pub findings: RefCell<Vec<MigrationFinding>>,
+    /// The ids of the schedules in the inventory, including deleted ones.
+    pub inventory_schedules: RefCell<BTreeSet<String>>,
+    /// The names of the deployments in the inventory, including deleted ones.
+    pub inventory_deployments: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Job<'a> {
@@ -67,6 +71,8 @@ impl<'a> Job<'a> {
             namespace_id: info.id,
             identity: args.global.connect.caller(),
             findings: RefCell::default(),
+            inventory_schedules: RefCell::default(),
+            inventory_deployments: RefCell::default(),
         })
     }
 
@@ -86,6 +92,10 @@ impl<'a> Job<'a> {
 
     pub(super) fn wants_handover(&self) -> bool {
         self.args.handover || self.args.back
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.findings.borrow().iter().any(|finding| finding.blocks)
     }
 
     pub(super) fn progress(&self, text: impl Display) {

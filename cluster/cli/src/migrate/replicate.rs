@@ -1,8 +1,9 @@
-//! Gives Meridian a complete replica of a namespace that is active in Temporal.
+//! Makes Meridian a replica of a namespace that is active in Temporal, and copies the runs that
+//! Temporal lists. The inventory finds the others.
 
 use anyhow::{Context, bail, ensure};
 use proto_messages::{
-    standalone,
+    schedule, standalone,
     temporal::api::{
         common::v1::WorkflowExecution,
         enums::v1::WorkflowExecutionStatus,
@@ -23,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     definitions,
-    job::{Job, POLL_INTERVAL, REPORT_INTERVAL},
+    job::{Job, OWN, POLL_INTERVAL, REPORT_INTERVAL},
     site::{CALL_TIMEOUT, Site},
     system_workflow::SystemWorkflow,
 };
@@ -31,6 +32,17 @@ use crate::clusters;
 
 /// The probes' ids spread them over Temporal's history hosts.
 const PROBES_MAX: i32 = 16;
+
+/// The namespace divisions that the backfill skips. It copies all others, including users' own.
+const SKIPPED_DIVISIONS: [&str; 5] = [
+    // Deployments and both implementations of schedules move through the journal.
+    "TemporalWorkerDeployment",
+    schedule::DIVISION,
+    "403648407",
+    // Standalone Nexus operations cannot move, so a running one blocks the handover.
+    "131748067",
+    OWN,
+];
 
 pub(super) async fn run(job: &Job<'_>) -> anyhow::Result<()> {
     connect(job, job.temporal, job.meridian).await?;
@@ -46,7 +58,7 @@ pub(super) async fn run(job: &Job<'_>) -> anyhow::Result<()> {
             Ok((!compare(job, "").await?.is_partial).then_some(()))
         })
         .await?;
-        job.progress("verified that Meridian has every run");
+        job.progress("verified that Meridian has the runs that Temporal lists");
     }
     check_dead_letters(job).await
 }
@@ -113,11 +125,15 @@ async fn replicas(job: &Job<'_>, site: &Site) -> anyhow::Result<Vec<ClusterRepli
     Ok(config.unwrap_or_default().clusters)
 }
 
+pub(super) fn probe_ids(job: &Job<'_>) -> impl Iterator<Item = String> {
+    let count = job.temporal.info.history_shard_count.min(PROBES_MAX);
+    (0..count).map(|number| format!("meridian-migrate:probe:{number}"))
+}
+
 /// Waits until Temporal replicates new writes. Until its history hosts have loaded the namespace's
 /// new cluster, they drop replication tasks, including those of a backfill.
 async fn probe(job: &Job<'_>) -> anyhow::Result<()> {
-    for number in 0..job.temporal.info.history_shard_count.min(PROBES_MAX) {
-        let workflow_id = format!("meridian-migrate:probe:{number}");
+    for workflow_id in probe_ids(job) {
         job.wait("Temporal to replicate new writes", async || {
             let mut request = job.signal_own(&workflow_id, None);
             // Closes the probe if the command is killed.
@@ -136,7 +152,7 @@ async fn probe(job: &Job<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Has Temporal send every existing run, and verify that it arrived.
+/// Has Temporal send every listed run, and verify that it arrived.
 async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
     use WorkflowExecutionStatus::{Completed, Running};
     let request = GetNamespaceRequest {
@@ -149,10 +165,11 @@ async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
     let workflow = SystemWorkflow::new(job, "force-replication", &key);
     if !matches!(workflow.status().await?, Some(Running | Completed)) {
         probe(job).await?;
-        let (division, activities) = (standalone::DIVISION_ATTRIBUTE, standalone::DIVISION);
+        let division = standalone::DIVISION_ATTRIBUTE;
+        let skipped = SKIPPED_DIVISIONS.join("', '");
         let input = json!({
             "Namespace": job.namespace,
-            "Query": format!("{division} IS NULL OR {division} = '{activities}'"),
+            "Query": format!("{division} IS NULL OR {division} NOT IN ('{skipped}')"),
             "OverallRps": job.args.rate,
             "GetParentInfoRPS": job.args.rate,
             "ConcurrentActivityCount": 4,
@@ -174,16 +191,25 @@ async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
             reported = Instant::now();
             check_dead_letters(job).await?;
             job.progress(match workflow.query("force-replication-status").await {
-                Some(status) => format!(
-                    "backfilling: {} of {} runs verified",
-                    status["ReplicatedWorkflowCount"], status["TotalWorkflowCount"]
-                ),
+                Some(status) => backfill_progress(&status),
                 None => "backfilling: Temporal reports no progress".to_owned(),
             });
         }
     }
     job.progress("finished the backfill");
     Ok(())
+}
+
+fn backfill_progress(status: &serde_json::Value) -> String {
+    let count = |name: &str| status[name].as_u64().unwrap_or_default();
+    let verified = count("ReplicatedWorkflowCount");
+    // Temporal counts once, and then also lists runs that start or close during the backfill.
+    let total = count("TotalWorkflowCount");
+    if verified < total {
+        format!("backfilling: {verified} of about {total} runs verified")
+    } else {
+        format!("backfilling: {verified} runs verified")
+    }
 }
 
 pub(super) async fn check_dead_letters(job: &Job<'_>) -> anyhow::Result<()> {
@@ -210,4 +236,15 @@ async fn compare(job: &Job<'_>, filled_by: &str) -> anyhow::Result<CompareRunsRe
     let compared = server.within(CALL_TIMEOUT, client.compare_runs(request));
     let compared = compared.await.context(server.cannot("check the replica"))?;
     Ok(compared.into_inner())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_omits_a_total_that_the_backfill_has_passed() {
+        let status = json!({ "ReplicatedWorkflowCount": 118, "TotalWorkflowCount": 100 });
+        assert_eq!(backfill_progress(&status), "backfilling: 118 runs verified");
+    }
 }

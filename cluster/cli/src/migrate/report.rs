@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{MigrateArgs, handover::RolledBack, site::Site};
+use super::{MigrateArgs, handover::RolledBack, inventory::InventoryCheck, site::Site};
 use crate::{REFUSED, ROLLED_BACK, UNCONFIRMED, code_of, output};
 
 #[derive(Debug, Serialize)]
@@ -33,6 +33,8 @@ pub(super) struct NamespaceMigration {
     pub active_cluster: Option<String>,
     /// `None` if the namespace had already moved.
     pub contents: Option<NamespaceContents>,
+    /// `None` unless the runs were checked against an inventory.
+    pub inventory: Option<InventoryCheck>,
     pub findings: Vec<MigrationFinding>,
     /// Schedules that are stopped until their last workflow closes.
     pub waiting_schedules: Vec<String>,
@@ -47,7 +49,7 @@ pub(super) enum MigrationOutcome {
     /// The namespace was only read.
     Inspected,
     Blocked,
-    /// Meridian has every run, and Temporal is active.
+    /// Meridian has the runs that Temporal or the inventory lists, and Temporal is active.
     Replicated,
     Moved,
     /// The namespace never left Temporal, so it cannot move back.
@@ -128,6 +130,7 @@ impl NamespaceMigration {
             outcome: MigrationOutcome::Inspected,
             active_cluster: None,
             contents: None,
+            inventory: None,
             findings: Vec::new(),
             waiting_schedules: Vec::new(),
             errors: Vec::new(),
@@ -161,10 +164,9 @@ impl NamespaceMigration {
         let (label, next) = match self.outcome {
             MigrationOutcome::Inspected => ("INSPECTED", ""),
             MigrationOutcome::Blocked => ("BLOCKED", ""),
-            MigrationOutcome::Replicated => (
-                "REPLICATED",
-                ". Meridian has every run; add --handover to make it active",
-            ),
+            MigrationOutcome::Replicated => {
+                ("REPLICATED", ". Add --handover to make Meridian active")
+            }
             MigrationOutcome::Moved => ("MOVED", ""),
             MigrationOutcome::Unchanged => ("UNCHANGED", ". It has never moved"),
             MigrationOutcome::Incomplete => (
@@ -185,6 +187,12 @@ impl NamespaceMigration {
             format!(
                 "  runs: {}, schedules: {}, search attributes: {}, Nexus endpoints: {}, deployments: {}",
                 c.runs, c.schedules, c.search_attributes, c.nexus_endpoints, c.deployments
+            )
+        }));
+        lines.extend(self.inventory.iter().map(|check| {
+            format!(
+                "  runs in the inventory: {}, found missing: {}, copied: {}",
+                check.runs, check.missing, check.copied
             )
         }));
         lines.extend(self.findings.iter().map(|f| format!("  {}", f.line())));

@@ -50,15 +50,28 @@ async fn list(job: &Job<'_>, site: &Site) -> anyhow::Result<Vec<ScheduleListEntr
 }
 
 /// The schedules that `site` can run. It lists those of the other server without their info.
-pub(super) async fn ids(job: &Job<'_>, site: &Site) -> anyhow::Result<BTreeSet<String>> {
+async fn ids(job: &Job<'_>, site: &Site) -> anyhow::Result<BTreeSet<String>> {
     let listed = list(job, site).await?.into_iter();
     let own = listed.filter(|entry| entry.info.is_some());
     Ok(own.map(|entry| entry.schedule_id).collect())
 }
 
-/// Adds the journal's ids, because the list may not show a recently restored schedule yet.
+/// Counts the listed schedules, and those that an interrupted command has moved to the journal.
+pub(super) async fn count(job: &Job<'_>, site: &Site) -> anyhow::Result<usize> {
+    Ok(known_ids(&Journal::read(job, site).await?).await?.len())
+}
+
+/// Adds the inventory's ids to the listed ones. Also adds the journal's, because the list may not
+/// show a recently restored schedule yet.
 async fn known_ids(journal: &Journal<'_>) -> anyhow::Result<BTreeSet<String>> {
-    let mut ids = ids(journal.job, journal.site).await?;
+    let mut ids = journal.job.inventory_schedules.borrow().clone();
+    for entry in list(journal.job, journal.site).await? {
+        if entry.info.is_some() {
+            ids.insert(entry.schedule_id);
+        } else {
+            ids.remove(&entry.schedule_id);
+        }
+    }
     ids.extend(journal.contents.borrow().schedules.keys().cloned());
     Ok(ids)
 }

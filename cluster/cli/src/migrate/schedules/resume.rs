@@ -55,6 +55,8 @@ pub(super) async fn resume(journal: &Journal<'_>, mut saved: SavedSchedule) -> a
         state.paused = true;
         state.notes = "paused due to workflow failure during a migration".to_owned();
     }
+    let state = request.schedule.as_ref().and_then(|s| s.state.as_ref());
+    let stays_paused = state.is_some_and(|state| state.paused);
     let created_at = match found.as_ref().map(created_at) {
         existing if times.is_limited() => {
             create_limited(journal, &mut saved, &times, request, existing, missed).await?
@@ -72,7 +74,11 @@ pub(super) async fn resume(journal: &Journal<'_>, mut saved: SavedSchedule) -> a
         ..Default::default()
     };
     journal.append(record).await?;
-    job.progress(format!("resumed schedule {id}"));
+    if stays_paused {
+        job.progress(format!("restored schedule {id}, which stays paused"));
+    } else {
+        job.progress(format!("resumed schedule {id}"));
+    }
     Ok(())
 }
 
