@@ -23,7 +23,8 @@ pub(crate) static ACCEPT_UNSIGNED: Key<bool> = Key::new(
     "Whether Nexus operations complete without a valid signature in their callback token. Set it \
      in every cluster before a rollback to 0.2.0, which does not sign, and remove it when the \
      operations that were pending then have ended.",
-);
+)
+.per_namespace();
 
 const KEY_BYTES: usize = 32;
 

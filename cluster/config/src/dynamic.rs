@@ -20,7 +20,8 @@ pub struct DynamicEntry {
     pub value: Value,
     /// The name and value of each constraint that is not blank.
     pub constraints: Vec<(String, String)>,
-    /// Other fields of the entry, such as a description. Temporal ignores them too.
+    /// Other fields of the entry, such as a description. Temporal ignores them too. A blank
+    /// constraint is listed as `constraints.NAME`.
     pub ignored_fields: Vec<String>,
 }
 
@@ -64,7 +65,7 @@ fn entry(key: &str, node: &Node) -> Result<DynamicEntry, Problem> {
     for field in map(node, key, "each entry must be a map, such as { value: 10 }")? {
         match field.key.as_str() {
             "value" => entry.value = json(&field.value),
-            "constraints" => entry.constraints = constraints(key, &field.value)?,
+            "constraints" => read_constraints(&field.value, &mut entry)?,
             // Ignoring a misspelt or misplaced constraint would apply the value everywhere.
             name @ ("namespace" | "taskQueueName") => {
                 let text = format!("`{name}` must be indented under `constraints`");
@@ -79,24 +80,20 @@ fn entry(key: &str, node: &Node) -> Result<DynamicEntry, Problem> {
     Ok(entry)
 }
 
-fn constraints(key: &str, node: &Node) -> Result<Vec<(String, String)>, Problem> {
+fn read_constraints(node: &Node, entry: &mut DynamicEntry) -> Result<(), Problem> {
     let expected = "constraints must be a map, such as { namespace: orders }";
-    let all = map(node, key, expected)?.iter();
-    let given = all.filter(|constraint| !constraint.value.is_blank());
-    let pairs = given.map(
-        |Entry {
-             key: name,
-             line,
-             value,
-         }| match value.text() {
-            Some(text) => Ok((name.clone(), text.to_owned())),
-            None => {
-                let text = format!("constraint {name} must be a single value");
-                Err(Problem::new(*line, key, text))
-            }
-        },
-    );
-    pairs.collect()
+    for constraint in map(node, &entry.key, expected)? {
+        let name = &constraint.key;
+        if constraint.value.is_blank() {
+            entry.ignored_fields.push(format!("constraints.{name}"));
+        } else if let Some(text) = constraint.value.text() {
+            entry.constraints.push((name.clone(), text.to_owned()));
+        } else {
+            let text = format!("constraint {name} must be a single value");
+            return Err(Problem::new(constraint.line, &entry.key, text));
+        }
+    }
+    Ok(())
 }
 
 fn map<'a>(node: &'a Node, key: &str, expected: &str) -> Result<&'a [Entry], Problem> {

@@ -13,58 +13,69 @@ pub(crate) static SUMMARY_SIZE: Key<usize> = Key::new(
     "limit.userMetadataSummarySize",
     400,
     "Maximum size in bytes of the summary in user metadata.",
-);
+)
+.per_namespace();
 pub(crate) static DETAILS_SIZE: Key<usize> = Key::new(
     "limit.userMetadataDetailsSize",
     20_000,
     "Maximum size in bytes of the details in user metadata.",
-);
+)
+.per_namespace();
 pub(crate) static LINKS: Key<usize> = Key::new(
     "frontend.maxlinksPerRequest",
     10,
     "Maximum number of links per request.",
-);
+)
+.per_namespace();
 pub(crate) static LINK_SIZE: Key<usize> = Key::new(
     "frontend.linkMaxSize",
     4_000,
     "Maximum size in bytes of one link.",
-);
+)
+.per_namespace();
 pub(crate) static CALLBACK_URL: Key<usize> = Key::new(
     "frontend.callbackURLMaxLength",
     1_000,
     "Maximum length in bytes of a completion callback's URL.",
-);
+)
+.per_namespace();
 pub(crate) static CALLBACK_HEADER: Key<usize> = Key::new(
     "frontend.callbackHeaderMaxLength",
     8 << 10,
     "Maximum total size in bytes of a completion callback's header names and values.",
-);
+)
+.per_namespace();
 pub(crate) static FAILOVER_BY_CLUSTER_ADMIN: Key<bool> = Key::new(
     "frontend.failoverRequiresClusterAdmin",
     false,
     "Whether changing a namespace's active cluster requires `temporal-system:admin`. By default the namespace's `admin` role is enough. Applies with `global.authorization`; set it in every cluster.",
-);
+)
+.per_namespace();
 pub(crate) static FAILOVER_CHECKS_TARGET: Key<bool> = Key::new(
     "frontend.failoverRequiresReadyTarget",
     false,
     "Whether `UpdateNamespace` refuses to hand an asynchronous namespace to another cluster that is down or missing writes. It always refuses that for a synchronous namespace. Set it in every cluster.",
-);
+)
+.per_namespace();
 pub(crate) static UPDATE_CALLBACKS: Key<bool> = Key::new(
     "history.enableUpdateCallbacks",
     false,
     "Whether updates may have completion callbacks.",
-);
+)
+.per_namespace();
 pub(crate) static VISIBILITY_PAGE: Key<usize> = Key::new(
     "frontend.visibilityMaxPageSize",
     1_000,
     "Maximum and default number of rows in a page of a list request.",
-);
+)
+.per_namespace();
 pub(crate) static HISTORY_PAGE: Key<usize> = Key::new(
     "frontend.historyMaxPageSize",
     256,
     "Maximum and default number of event batches in a page of history. 0 means the default.",
 )
-.default_if_zero();
+.default_if_zero()
+.per_namespace();
 pub(crate) static OPEN_ERRORS: Key<bool> = Key::new(
     "frontend.exposeInternalErrors",
     false,
@@ -79,87 +90,104 @@ pub(crate) static WORKFLOW_PAUSE: Key<bool> = Key::new(
     "frontend.WorkflowPauseEnabled",
     false,
     "Whether workflows may be paused. Paused workflows can always be unpaused.",
-);
+)
+.per_namespace();
 pub(crate) static STANDALONE: Key<bool> = Key::new(
     "activity.enableStandalone",
     true,
     "Whether clients may start and query activities that have no workflow.",
-);
+)
+.per_namespace();
 pub(crate) static STANDALONE_CALLBACKS: Key<bool> = Key::new(
     "activity.enableCallbacks",
     false,
     "Whether standalone activities can have completion callbacks. Nexus operations that are backed by an activity need them.",
-);
+)
+.per_namespace();
 pub(crate) static STANDALONE_NEXUS: Key<bool> = Key::new(
     "nexusoperation.enableStandalone",
     false,
     "Whether clients can run Nexus operations without a workflow.",
-);
+)
+.per_namespace();
 pub(crate) static STANDALONE_OPERATED: Key<bool> = Key::new(
     "history.enableStandaloneActivityOperatorCommands",
     false,
     "Whether standalone activities can be paused, reset and have their options updated, like workflow activities.",
-);
+)
+.per_namespace();
 pub(crate) static TIME_SKIPPING: Key<bool> = Key::new(
     "frontend.WorkflowTimeSkippingEnabled",
     false,
     "Whether time skipping may be enabled for a workflow, so that it skips the time in which it only waits. Workflows that already have it keep it.",
-);
+)
+.per_namespace();
 pub(crate) static TIME_SKIPS: Key<usize> = Key::new(
     "frontend.WorkflowTimeSkippingMaxSkipPerSession",
     200,
     "Number of skips after which a workflow stops skipping time, unless the request sets its own number.",
-);
+)
+.per_namespace();
 pub(crate) static RULES_API: Key<bool> = Key::new(
     "frontend.workflowRulesAPIsEnabled",
     false,
     "Whether workflow rules can be created, described, listed and deleted.",
-);
+)
+.per_namespace();
 pub(crate) static RULES: Key<usize> = Key::new(
     "frontend.maxWorkflowRulesPerNamespace",
     10,
     "Maximum number of workflow rules per namespace.",
-);
+)
+.per_namespace();
 pub(crate) static WORKER_HEARTBEATS: Key<bool> = Key::new(
     "frontend.WorkerHeartbeatsEnabled",
     true,
     "Whether the server asks workers for heartbeats and keeps them.",
-);
+)
+.per_namespace();
 pub(crate) static SCHEDULES: Key<bool> = Key::new(
     "frontend.enableSchedules",
     true,
     "Whether the schedule APIs are served. Existing schedules keep running either way.",
-);
+)
+.per_namespace();
 pub(crate) static RAW_HISTORY: Key<bool> = Key::new(
     "frontend.sendRawWorkflowHistory",
     false,
     "Whether GetWorkflowExecutionHistory returns encoded events for the SDK to decode.",
-);
+)
+.per_namespace();
 pub(crate) static NO_ORDER_BY: Key<bool> = Key::new(
     "system.visibilityDisableOrderByClause",
     true,
     "Whether list requests with ORDER BY are rejected. With ORDER BY, each page sorts all rows that match the filter.",
-);
+)
+.per_namespace();
 pub(crate) static BATCH_API: Key<bool> = Key::new(
     "frontend.enableBatcher",
     true,
     "Whether batch operations can be started, stopped, described and listed.",
-);
+)
+.per_namespace();
 pub(crate) static BATCHES: Key<usize> = Key::new(
     "frontend.MaxConcurrentBatchOperationPerNamespace",
     1,
     "Maximum number of concurrent batch operations per namespace.",
-);
+)
+.per_namespace();
 pub(crate) static ADMIN_BATCHES: Key<usize> = Key::new(
     "frontend.MaxConcurrentAdminBatchOperationPerNamespace",
     1,
     "Maximum number of concurrent admin batch operations per namespace.",
-);
+)
+.per_namespace();
 pub(crate) static FAIRNESS_WEIGHTS: Key<usize> = Key::new(
     "matching.maxFairnessKeyWeightOverrides",
     1_000,
     "Maximum number of fairness weight overrides per task queue.",
-);
+)
+.per_namespace();
 pub(crate) static ENDPOINT_NAME: Key<usize> = Key::new(
     "limit.endpointNameMaxLength",
     200,
@@ -209,22 +237,26 @@ pub(crate) static DEPLOYMENTS: Key<usize> = Key::new(
     "matching.maxDeployments",
     100,
     "Maximum number of Worker Deployments per namespace.",
-);
+)
+.per_namespace();
 pub(crate) static DEPLOYMENT_VERSIONS: Key<usize> = Key::new(
     "matching.maxVersionsInDeployment",
     100,
     "Maximum number of versions per Worker Deployment. A new version replaces the oldest one that can be deleted.",
-);
+)
+.per_namespace();
 pub(crate) static VERSION_TASK_QUEUES: Key<usize> = Key::new(
     "matching.maxTaskQueuesInDeploymentVersion",
     100,
     "Maximum number of task queues per Worker Deployment Version.",
-);
+)
+.per_namespace();
 pub(crate) static DRAINAGE_GRACE: Key<Duration> = Key::new(
     "matching.wv.VersionDrainageStatusVisibilityGracePeriod",
     Duration::from_secs(180),
     "Minimum time that a Worker Deployment Version is draining, so that visibility can list its last pinned workflows.",
-);
+)
+.per_namespace();
 pub(crate) static DRAINAGE_REFRESH: Key<Duration> = Key::new(
     "matching.wv.VersionDrainageStatusRefreshInterval",
     Duration::from_secs(180),

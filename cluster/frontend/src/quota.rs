@@ -33,42 +33,50 @@ static NAMESPACE: Key<f64> = Key::new(
     "frontend.namespaceRPS",
     0.0,
     "Requests per second per namespace and frontend host. 0 means no limit.",
-);
+)
+.per_namespace();
 static NAMESPACE_GLOBAL: Key<f64> = Key::new(
     "frontend.globalNamespaceRPS",
     0.0,
     "Requests per second per namespace, divided equally among the frontend hosts. Overrides `frontend.namespaceRPS` when set.",
-);
+)
+.per_namespace();
 static NAMESPACE_BURST: Key<f64> = Key::new(
     "frontend.namespaceBurstRatio",
     2.0,
     "Burst size of a namespace's requests, as a multiple of its rate per second.",
-);
+)
+.per_namespace();
 static VISIBILITY: Key<f64> = Key::new(
     "frontend.namespaceRPS.visibility",
     0.0,
     "List and count requests per second per namespace and frontend host. 0 means no limit.",
-);
+)
+.per_namespace();
 static VISIBILITY_GLOBAL: Key<f64> = Key::new(
     "frontend.globalNamespaceRPS.visibility",
     0.0,
     "List and count requests per second per namespace, divided equally among the frontend hosts. Overrides `frontend.namespaceRPS.visibility` when set.",
-);
+)
+.per_namespace();
 static VISIBILITY_BURST: Key<f64> = Key::new(
     "frontend.namespaceBurstRatio.visibility",
     1.0,
     "Burst size of a namespace's list and count requests, as a multiple of their rate per second.",
-);
+)
+.per_namespace();
 static CONCURRENT: Key<i64> = Key::new(
     "frontend.namespaceCount",
     1_200,
     "Maximum concurrent long-running calls of one kind per namespace and frontend host.",
-);
+)
+.per_namespace();
 static CONCURRENT_GLOBAL: Key<i64> = Key::new(
     "frontend.globalNamespaceCount",
     0,
     "Maximum concurrent long-running calls of one kind per namespace, divided equally among the frontend hosts. Overrides `frontend.namespaceCount` when set.",
-);
+)
+.per_namespace();
 static VISIBILITY_HOST: Key<f64> = Key::new(
     "system.visibilityPersistenceMaxReadQPS",
     0.0,
@@ -83,17 +91,20 @@ static CHANGES: Key<f64> = Key::new(
     "frontend.namespaceRPS.namespaceReplicationInducingAPIs",
     0.0,
     "Updates per second to one namespace, per frontend host. 0 means no limit.",
-);
+)
+.per_namespace();
 static CHANGES_GLOBAL: Key<f64> = Key::new(
     "frontend.globalNamespaceRPS.namespaceReplicationInducingAPIs",
     0.0,
     "Updates per second to one namespace, divided equally among the frontend hosts. Overrides the per-host limit when set.",
-);
+)
+.per_namespace();
 static CHANGES_BURST: Key<f64> = Key::new(
     "frontend.namespaceBurstRatio.namespaceReplicationInducingAPIs",
     10.0,
     "Burst size of updates to a namespace, as a multiple of their rate per second.",
-);
+)
+.per_namespace();
 static OPERATOR_RATIO: Key<f64> = Key::new(
     "system.operatorRPSRatio",
     0.2,

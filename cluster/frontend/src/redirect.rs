@@ -20,12 +20,14 @@ static AUTO_FORWARDING: Key<bool> = Key::new(
     "system.enableNamespaceNotActiveAutoForwarding",
     true,
     "Whether a standby cluster forwards calls to the namespace's active cluster.",
-);
+)
+.per_namespace();
 static FORCE_SELECTED: Key<bool> = Key::new(
     "system.forceNamespaceSelectedAPIAutoForwarding",
     false,
     "Whether only the selected APIs of a namespace are forwarded, regardless of `dcRedirectionPolicy`.",
-);
+)
+.per_namespace();
 
 /// All settings of this file.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[&AUTO_FORWARDING, &FORCE_SELECTED];

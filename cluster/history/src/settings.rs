@@ -39,35 +39,40 @@ pub static PAGES_SHARE: Key<f64> = Key::new(
     "history.workflowTaskCompletionBufferNamespaceRatio",
     0.5,
     "Fraction of `history.workflowTaskCompletionBufferTotalSizeLimit` that one namespace may use.",
-);
+)
+.per_namespace();
 
 /// Starts by schedules.
 pub static SCHEDULED_STARTS: Key<f64> = Key::new(
     "worker.schedulerNamespaceStartWorkflowRPS",
     30.0,
     "Workflows per second that a namespace's schedules start on each host. Further starts are delayed.",
-);
+)
+.per_namespace();
 
 /// The pace of batch jobs.
 pub static BATCH_RATE: Key<f64> = Key::new(
     "worker.batcherRPS",
     50.0,
     "Workflows per second that a batch operation processes.",
-);
+)
+.per_namespace();
 
 /// How many workflows a batch job acts on at a time.
 pub static BATCH_CONCURRENCY: Key<usize> = Key::new(
     "worker.batcherConcurrency",
     5,
     "Number of workflows that a batch operation processes concurrently.",
-);
+)
+.per_namespace();
 
 /// The time for one attempt to invoke a completion callback.
 pub static CALLBACK_TIMEOUT: Key<Duration> = Key::new(
     "callback.request.timeout",
     Duration::from_secs(10),
     "Timeout of one attempt to invoke a completion callback.",
-);
+)
+.per_namespace();
 
 /// The first pause between attempts.
 pub static CALLBACK_RETRY_FIRST: Key<Duration> = Key::new(
@@ -84,19 +89,28 @@ pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
 )
 .if_zero(FOREVER);
 
+/// The default outlasts one suspension of a failing target.
+pub static CALLBACK_DELETION_GRACE: Key<Duration> = Key::new(
+    "callback.deletionGracePeriod",
+    Duration::from_secs(120),
+    "How long after a run has closed its deletion waits for completion callbacks that are being retried.",
+);
+
 /// Enables the system Nexus endpoint.
 pub static SIGNAL_WITH_START_FROM_WORKFLOW: Key<bool> = Key::new(
     "history.enableSignalWithStartFromWorkflow",
     false,
     "Whether workflows can call signal-with-start through the system Nexus endpoint.",
-);
+)
+.per_namespace();
 
 /// The time for one call to a Nexus handler.
 pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
     "component.nexusoperations.request.timeout",
     Duration::from_secs(10),
     "Timeout of one call to a Nexus handler.",
-);
+)
+.per_namespace();
 
 /// The first pause between calls.
 pub static NEXUS_RETRY_FIRST: Key<Duration> = Key::new(
@@ -132,7 +146,8 @@ pub static NAMESPACE_RATE: Key<f64> = Key::new(
     "history.namespaceRPS",
     0.0,
     "Requests per second per namespace and history host. 0 means no limit.",
-);
+)
+.per_namespace();
 
 /// Commands that name another namespace.
 pub static CROSS_NAMESPACE: Key<bool> = Key::new(
@@ -146,14 +161,16 @@ pub static PACED_IDS: Key<bool> = Key::new(
     "history.enableWorkflowIdReuseStartTimeValidation",
     false,
     "Whether a start is rejected while the current run of its workflow ID is younger than `history.workflowIdReuseMinimalInterval`.",
-);
+)
+.per_namespace();
 
 /// Signals among the request ids that a description tells.
 pub static SIGNAL_LINKS: Key<bool> = Key::new(
     "history.enableCHASMSignalBacklinks",
     false,
     "Whether DescribeWorkflowExecution returns the event of each signal's request ID. It then reads the history of runs that have signals.",
-);
+)
+.per_namespace();
 
 /// The latency of the store beyond which a host is not healthy.
 pub static STORE_MILLIS_MAX: Key<f64> = Key::new(
@@ -188,6 +205,7 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &CALLBACK_TIMEOUT,
     &CALLBACK_RETRY_FIRST,
     &CALLBACK_RETRY_MAX,
+    &CALLBACK_DELETION_GRACE,
     &SIGNAL_WITH_START_FROM_WORKFLOW,
     &NEXUS_TIMEOUT,
     &NEXUS_RETRY_FIRST,

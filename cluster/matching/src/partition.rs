@@ -11,17 +11,20 @@ pub(crate) static WRITTEN: Key<i64> = Key::new(
     "matching.numTaskqueueWritePartitions",
     4,
     "Number of partitions that the tasks of a busy task queue use when there are several matching hosts.",
-);
+)
+.per_task_queue();
 pub(crate) static READ: Key<i64> = Key::new(
     "matching.numTaskqueueReadPartitions",
     4,
     "Number of partitions that the polls of a busy task queue use when there are several matching hosts. Both partition counts can change at any time, because only the root partition stores tasks.",
-);
+)
+.per_task_queue();
 pub(crate) static BUSY: Key<f64> = Key::new(
     "matching.partitionsFromRate",
     100.0,
     "Tasks per second at the root partition from which a task queue is considered busy and uses partitions.",
-);
+)
+.per_task_queue();
 
 /// The settings behind it.
 pub(crate) static SETTINGS: &[&dyn AnyKey] = &[&WRITTEN, &READ, &BUSY];

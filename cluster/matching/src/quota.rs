@@ -16,7 +16,8 @@ static NAMESPACE: Key<f64> = Key::new(
     "matching.namespaceRPS",
     0.0,
     "Requests per second per namespace and matching host. 0 means no limit.",
-);
+)
+.per_namespace();
 
 pub(crate) static SETTINGS: &[&dyn AnyKey] = &[&HOST, &NAMESPACE];
 

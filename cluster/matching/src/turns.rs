@@ -13,7 +13,8 @@ pub(crate) static ENABLED: Key<bool> = Key::new(
     "matching.enableFairness",
     false,
     "Whether tasks of one priority are dispatched across fairness keys by weight. A task queue reads this setting when it is loaded.",
-);
+)
+.per_task_queue();
 
 /// Each key gets its turns one stride apart, the shorter the more it weighs. A new key begins where the others are, so no backlog of
 /// one key is in the way of another.

@@ -26,6 +26,13 @@ pub const UNLIMITED: usize = i32::MAX as usize;
 /// Stands for "no limit" in a duration, and can be added to any instant.
 pub const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 
+/// Keys that are read for a namespace, and do not declare it with [`Key::per_namespace`] yet.
+const UNDECLARED_PER_NAMESPACE: [&str; 3] = [
+    "callback.allowedAddresses",
+    "worker.failoverWebhookSecretFile",
+    "worker.failoverWebhookUrl",
+];
+
 /// A setting: `static RPS: Key<f64> = Key::new("frontend.rps", 2400.0, "Requests per second per host.");`
 #[derive(Debug)]
 pub struct Key<T> {
@@ -35,8 +42,20 @@ pub struct Key<T> {
     /// The value that a published 0 stands for, if it is not taken literally.
     if_zero: Option<T>,
     negative_is_zero: bool,
+    scope: KeyScope,
     /// The name in lower case, as the published map has it; made at first use.
     folded: OnceLock<String>,
+}
+
+/// The finest unit for which a setting can have a value of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyScope {
+    /// A value with a constraint never applies.
+    Global,
+    /// A value can be constrained to a namespace.
+    Namespace,
+    /// A value can be constrained to a namespace, a task queue, or both.
+    TaskQueue,
 }
 
 /// Where a value counts. Everything `None` means everywhere.
@@ -86,8 +105,23 @@ impl<T> Key<T> {
             doc,
             if_zero: None,
             negative_is_zero: false,
+            scope: KeyScope::Global,
             folded: OnceLock::new(),
         }
+    }
+
+    /// Declares that the key is read with [`Settings::get_for_namespace`].
+    #[must_use]
+    pub const fn per_namespace(mut self) -> Self {
+        self.scope = KeyScope::Namespace;
+        self
+    }
+
+    /// Declares that the key is read with [`Settings::get_for_task_queue`].
+    #[must_use]
+    pub const fn per_task_queue(mut self) -> Self {
+        self.scope = KeyScope::TaskQueue;
+        self
     }
 
     /// The name.
@@ -148,6 +182,8 @@ pub trait AnyKey: Sync {
     fn accepts(&self, value: &Value) -> bool;
     /// Whether the parser of the settings file must publish a negative value as 0.
     fn negative_is_zero(&self) -> bool;
+    /// Which constraints its values can have.
+    fn scope(&self) -> KeyScope;
 }
 
 impl<T: Setting + std::fmt::Debug> AnyKey for Key<T> {
@@ -173,6 +209,13 @@ impl<T: Setting + std::fmt::Debug> AnyKey for Key<T> {
 
     fn negative_is_zero(&self) -> bool {
         self.negative_is_zero
+    }
+
+    fn scope(&self) -> KeyScope {
+        if UNDECLARED_PER_NAMESPACE.contains(&self.name) {
+            return KeyScope::Namespace;
+        }
+        self.scope
     }
 }
 
@@ -261,6 +304,15 @@ impl Settings {
 
     /// The value of the moment for a namespace, by name.
     pub fn get_for_namespace<T: Setting>(&self, key: &'static Key<T>, namespace: &str) -> T {
+        // The reference and the loader's warnings rely on the declared scope. Calls without a
+        // namespace pass an empty name, which no constraint matches.
+        debug_assert!(
+            namespace.is_empty()
+                || KeyScope::Namespace <= key.scope
+                || UNDECLARED_PER_NAMESPACE.contains(&key.name),
+            "declare {} with `per_namespace`",
+            key.name
+        );
         self.find(key, Some(namespace), None)
     }
 
@@ -271,6 +323,11 @@ impl Settings {
         namespace: &str,
         queue: &str,
     ) -> T {
+        debug_assert!(
+            key.scope == KeyScope::TaskQueue,
+            "declare {} with `per_task_queue`",
+            key.name
+        );
         self.find(key, Some(namespace), Some(queue))
     }
 
@@ -326,7 +383,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    static RPS: Key<f64> = Key::new("frontend.rps", 2400.0, "Requests per second per host.");
+    static RPS: Key<f64> =
+        Key::new("frontend.rps", 2400.0, "Requests per second per host.").per_task_queue();
     static WAIT: Key<Duration> = Key::new(
         "matching.longPoll",
         Duration::from_secs(60),

@@ -7,7 +7,7 @@ use std::{cmp::Ordering, collections::BTreeMap, path::Path, time::SystemTime};
 use anyhow::Context;
 use cluster_runtime::{
     AnyKey,
-    settings::{Published, Scope, Scoped, Settings, Value},
+    settings::{KeyScope, Published, Scope, Scoped, Settings, Value},
     task::{TaskKind, Tasks},
 };
 
@@ -35,6 +35,12 @@ const ONCE_IGNORED: [&str; 4] = [
     "matching.wv.VersionDrainageStatusRefreshInterval",
     "worker.historyScannerEnabled",
 ];
+
+/// Earlier names of Temporal's settings, and their current names.
+const RENAMED: [(&str, &str); 1] = [(
+    "component.callbacks.allowedAddresses",
+    "callback.allowedAddresses",
+)];
 
 /// The content of a file.
 #[derive(Debug, Default)]
@@ -152,6 +158,13 @@ fn remarks(unknown: &[String]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest = Vec::new();
     for key in unknown {
+        if let Some((_, name)) = RENAMED
+            .iter()
+            .find(|(old, _)| old.eq_ignore_ascii_case(key))
+        {
+            lines.push(format!("ignoring {key}; the setting is now named {name}"));
+            continue;
+        }
         let folded = key.to_lowercase();
         let close = known
             .iter()
@@ -211,12 +224,28 @@ fn parse(text: &str) -> anyhow::Result<Read> {
             scoped => scoped.with_context(|| place.clone())?,
         };
         if let Some(scoped) = scoped {
-            let values = found.values.entry(setting.name().to_owned());
-            values.or_default().push(scoped);
+            let values = found.values.entry(setting.name().to_owned()).or_default();
+            if let Some(reason) = why_unreachable(setting.scope(), &scoped.scope, values) {
+                warn(&format!("the entry never applies, because {reason}"));
+            }
+            values.push(scoped);
         }
     }
     found.unknown.dedup();
     Ok(found)
+}
+
+/// Why no read of a setting can select an entry that follows its `earlier` entries.
+fn why_unreachable(setting: KeyScope, entry: &Scope, earlier: &[Scoped]) -> Option<&'static str> {
+    if setting == KeyScope::Global && *entry != Scope::default() {
+        Some("the setting is global; remove the constraints")
+    } else if setting == KeyScope::Namespace && entry.task_queue.is_some() {
+        Some("the setting does not differ by task queue; remove taskQueueName")
+    } else if earlier.iter().any(|other| other.scope == *entry) {
+        Some("an earlier entry has the same constraints")
+    } else {
+        None
+    }
 }
 
 /// Returns `None` for an entry that is skipped.
@@ -244,7 +273,10 @@ fn scoped(
         }
     }
     for name in &entry.ignored_fields {
-        warn(&format!("the field {name} is ignored"));
+        warn(&match name.strip_prefix("constraints.") {
+            Some(name) => format!("the constraint {name} is blank, so it restricts nothing"),
+            None => format!("the field {name} is ignored"),
+        });
     }
     let Some(value) = typed(setting, entry.value)? else {
         warn("the entry is skipped, because it has no value");
@@ -341,7 +373,7 @@ frontend.namespaceRPS:
             [Scoped::everywhere(50), Scoped::in_namespace("2024", 60)]
         );
         let notes = notes(&found);
-        assert_eq!(notes.len(), 2, "{notes:?}");
+        assert_eq!(notes.len(), 3, "{notes:?}");
         assert!(notes[0].starts_with("line 3: frontend.namespaceRPS: the constraint taskType"));
     }
 
@@ -360,7 +392,8 @@ history.enableChasm: [{ value: true, constraints: { namespaceID: x } }]
             remarks,
             [
                 "unknown setting frontend.rsp; did you mean frontend.rps?",
-                "ignoring settings that do not apply to Meridian: component.callbacks.allowedAddresses, history.enableChasm",
+                "ignoring component.callbacks.allowedAddresses; the setting is now named callback.allowedAddresses",
+                "ignoring settings that do not apply to Meridian: history.enableChasm",
             ]
         );
         assert!(

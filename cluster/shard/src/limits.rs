@@ -17,8 +17,8 @@ use tokio::sync::watch;
 use crate::workflow_rules;
 
 macro_rules! keys {
-    ($($key:ident: $t:ty = $name:literal, $default:expr, $doc:literal $(, $zero:ident($($meant:expr)?))?;)*) => {
-        $(static $key: Key<$t> = Key::new($name, $default, $doc)$(.$zero($($meant)?))?;)*
+    ($($key:ident: $t:ty = $name:literal, $default:expr, $doc:literal $(, $option:ident($($value:expr)?))*;)*) => {
+        $(static $key: Key<$t> = Key::new($name, $default, $doc)$(.$option($($value)?))*;)*
 
         /// The live settings that shards obey.
         pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS, &COMMIT_LANES];
@@ -30,7 +30,8 @@ pub static EXTERNAL_PAYLOADS: Key<bool> = Key::new(
     "history.externalPayloadsEnabled",
     true,
     "Whether describe and list responses report the count and size of payloads that SDKs store externally.",
-);
+)
+.per_namespace();
 
 /// Overrides the number of commit lanes.
 pub static COMMIT_LANES: Key<usize> = Key::new(
@@ -40,34 +41,34 @@ pub static COMMIT_LANES: Key<usize> = Key::new(
 );
 
 keys! {
-    COUNT_ERROR: i64 = "limit.historyCount.error", 51_200, "Number of history events at which a run is terminated.";
-    COUNT_SUGGEST: i64 = "limit.historyCount.suggestContinueAsNew", 4_096, "Number of history events at which continue-as-new is suggested.";
-    SIZE_ERROR: i64 = "limit.historySize.error", 50 << 20, "History size in bytes at which a run is terminated.";
-    SIZE_SUGGEST: i64 = "limit.historySize.suggestContinueAsNew", 4 << 20, "History size in bytes at which continue-as-new is suggested.";
-    STATE_SIZE: usize = "limit.mutableStateSize.error", 8 << 20, "Size in bytes of heartbeat details, buffered events and other mutable state at which a run is terminated.";
-    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Maximum number of pending activities per run. 0 means no limit.", if_not_positive(UNLIMITED);
-    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Maximum number of pending child workflows per run. 0 means no limit.", if_not_positive(UNLIMITED);
-    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Maximum number of pending signals per run to other workflows. 0 means no limit.", if_not_positive(UNLIMITED);
-    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Maximum number of pending requests per run to cancel other workflows. 0 means no limit.", if_not_positive(UNLIMITED);
-    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Maximum number of pending Nexus operations per run.";
-    FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Maximum size in bytes of the failure that is stored while an activity is retried.";
-    BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Maximum total size in bytes of a run's buffered events.";
-    SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Maximum number of signals per run. 0 means no limit.", if_not_positive(i64::MAX);
-    BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Maximum number of buffered events per run.";
-    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. Continue-as-new is suggested at 90% of it. 0 means no limit.", if_zero(UNLIMITED);
-    UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Maximum number of in-flight updates per run. 0 means no limit.", if_zero(UNLIMITED);
-    UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Maximum total size in bytes of a run's updates that its worker has not accepted yet. 0 means no limit.", if_zero(UNLIMITED);
-    UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Maximum number of completion callbacks per update.";
-    TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout for requests that set none. 0 means the default.", default_if_zero();
-    TASK_HEARTBEAT: Duration = "history.workflowTaskHeartbeatTimeout", Duration::from_secs(1_800), "How long a workflow task may be extended by heartbeats alone.";
-    TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Maximum backoff before a failed workflow task is retried. 0 means no limit.", if_zero(FOREVER);
-    RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Maximum number of reset points kept per run.";
-    MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Minimum time between consecutive runs of a workflow that continues as new.";
+    COUNT_ERROR: i64 = "limit.historyCount.error", 51_200, "Number of history events at which a run is terminated.", per_namespace();
+    COUNT_SUGGEST: i64 = "limit.historyCount.suggestContinueAsNew", 4_096, "Number of history events at which continue-as-new is suggested.", per_namespace();
+    SIZE_ERROR: i64 = "limit.historySize.error", 50 << 20, "History size in bytes at which a run is terminated.", per_namespace();
+    SIZE_SUGGEST: i64 = "limit.historySize.suggestContinueAsNew", 4 << 20, "History size in bytes at which continue-as-new is suggested.", per_namespace();
+    STATE_SIZE: usize = "limit.mutableStateSize.error", 8 << 20, "Size in bytes of heartbeat details, buffered events and other mutable state at which a run is terminated.", per_namespace();
+    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Maximum number of pending activities per run. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
+    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Maximum number of pending child workflows per run. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
+    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Maximum number of pending signals per run to other workflows. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
+    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Maximum number of pending requests per run to cancel other workflows. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
+    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Maximum number of pending Nexus operations per run.", per_namespace();
+    FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Maximum size in bytes of the failure that is stored while an activity is retried.", per_namespace();
+    BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Maximum total size in bytes of a run's buffered events.", per_namespace();
+    SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Maximum number of signals per run. 0 means no limit.", if_not_positive(i64::MAX), per_namespace();
+    BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Maximum number of buffered events per run.", per_namespace();
+    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. Continue-as-new is suggested at 90% of it. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
+    UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Maximum number of in-flight updates per run. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
+    UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Maximum total size in bytes of a run's updates that its worker has not accepted yet. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
+    UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Maximum number of completion callbacks per update.", per_namespace();
+    TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout for requests that set none. 0 means the default.", default_if_zero(), per_namespace();
+    TASK_HEARTBEAT: Duration = "history.workflowTaskHeartbeatTimeout", Duration::from_secs(1_800), "How long a workflow task may be extended by heartbeats alone.", per_namespace();
+    TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Maximum backoff before a failed workflow task is retried. 0 means no limit.", if_zero(FOREVER), per_namespace();
+    RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Maximum number of reset points kept per run.", per_namespace();
+    MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Minimum time between consecutive runs of a workflow that continues as new.", per_namespace();
     TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Maximum number of unacknowledged replication tasks that a shard retains. A cluster that falls further behind is compared and sent the missing runs.";
     TASKS_KEPT_BYTES: usize = "history.replicationTasksKeptBytes", 512 << 20, "Maximum estimated bytes of unacknowledged replication tasks that a shard retains.";
     TASKS_KEPT_FOR: Duration = "history.replicationTasksKeptFor", Duration::ZERO, "How long a shard retains unacknowledged replication tasks. 0 means until a count or size limit is reached.";
     YIELDS: bool = "history.backgroundWorkYields", true, "Whether a catch-up or backfill slows down when the latency of client transactions rises above its usual level.";
-    EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activity tasks may be returned in the response to the workflow task completion that scheduled them.";
+    EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activity tasks may be returned in the response to the workflow task completion that scheduled them.", per_namespace();
 }
 
 /// Whether background work waits for its turn.

@@ -58,7 +58,8 @@ pub static BY_STATE: Key<bool> = Key::new(
     "history.enableTransitionHistory",
     false,
     "Whether replication sends a run's state with its events, so that a Temporal cluster can take the run over. Both forms are always accepted.",
-);
+)
+.per_namespace();
 
 /// How long a stream may stand still. Longer than receivers try one task, or none would ever become a dead letter.
 pub static STUCK_AFTER: Key<Duration> = Key::new(

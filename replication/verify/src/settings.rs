@@ -39,7 +39,8 @@ pub(crate) static MIN_RUNS: Key<u32> = Key::new(
     "system.verificationMinRuns",
     2_000,
     "Number of runs, in all namespaces shared with the target, from which status, switchover and failover start from the stored verification result. With fewer runs and fewer shards, they compare the whole namespace.",
-);
+)
+.per_namespace();
 
 /// Returns the cluster's rate. The default is for each history host, and a configured value for all
 /// of them together.

@@ -19,7 +19,8 @@ pub(crate) static READ_SECONDARY: Key<bool> = Key::new(
     "system.enableReadFromSecondaryVisibility",
     false,
     "Whether lists and counts use the secondary visibility store, once it is complete.",
-);
+)
+.per_namespace();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WritingMode {

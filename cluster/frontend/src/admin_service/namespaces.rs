@@ -21,7 +21,8 @@ pub(super) static TASK_QUEUES_TO_TEMPORAL: Key<bool> = Key::new(
     "frontend.sendTaskQueueConfigToTemporal",
     false,
     "Whether rate limits and fairness weights are also sent to a Temporal cluster for task queues that it has never replicated to this cluster. Temporal then loses any worker versioning data of those queues.",
-);
+)
+.per_namespace();
 
 /// The namespace as stored now.
 impl ServeHere for GetNamespaceRequest {

@@ -1,6 +1,9 @@
 //! The live settings, from the keys that the server's crates declare.
 
-use cluster_runtime::{AnyKey, settings::Value};
+use cluster_runtime::{
+    AnyKey,
+    settings::{KeyScope, Value},
+};
 
 use crate::{
     page::{self, code},
@@ -23,6 +26,9 @@ frontend.namespaceRPS:
 - The constraints are `namespace` and `taskQueueName`. The most specific matching value wins; among equals, the first.
   `taskType` is accepted and ignored with a warning, so the value applies to all task types. An entry with another of
   Temporal's constraints, such as `shardID`, or without a value is skipped with a warning.
+- A setting's scope gives the constraints that it supports: none for `global`, `namespace` for `namespace`, and both for
+  `task queue`. The log and `meridian server --check` warn of an entry that can never apply, because of its constraints
+  or because an earlier entry has the same ones.
 - A limit of 0 allows nothing, unless its description gives 0 another meaning. Where Temporal treats a negative
   value like 0, so does Meridian. A rate limit of 0 means no limit, whereas Temporal then rejects every call.
 - Keys are case-insensitive. An unknown key is logged and ignored.
@@ -76,6 +82,14 @@ fn default(key: &dyn AnyKey) -> String {
     }
 }
 
+fn scope(key: &dyn AnyKey) -> &'static str {
+    match key.scope() {
+        KeyScope::Global => "global",
+        KeyScope::Namespace => "namespace",
+        KeyScope::TaskQueue => "task queue",
+    }
+}
+
 pub fn add_settings(surface: &mut Surface) {
     for setting in cluster_server::known_settings() {
         let key = format!("setting {}", setting.name().to_lowercase());
@@ -95,9 +109,16 @@ pub fn page() -> String {
     for keys in settings.chunk_by(|a, b| group(*a) == group(*b)) {
         let rows = keys.iter().map(|&key| {
             let (kind, doc) = (kind(key).to_owned(), key.doc().to_owned());
-            [code(key.name()), kind, range(key), code(&default(key)), doc]
+            [
+                code(key.name()),
+                kind,
+                range(key),
+                code(&default(key)),
+                scope(key).to_owned(),
+                doc,
+            ]
         });
-        let header = ["Key", "Type", "Range", "Default", "Description"];
+        let header = ["Key", "Type", "Range", "Default", "Scope", "Description"];
         text += &format!("## {}\n\n", group(keys[0]));
         text += &page::table(header, &rows.collect::<Vec<_>>());
     }

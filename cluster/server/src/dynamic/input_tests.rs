@@ -12,7 +12,7 @@ frontend.rps:
   - { value: 2, constraints: { destination: billing } }
   - { value: 3, constraints: { namespaceID: abc } }
   - { value: , constraints: { namespace: a } }
-  - { value: 5, constraints: { namespace: '' }, owner: payments team }
+  - { value: 5, owner: payments team }
   - { value: 6, constraints: { namespace: 007 } }
 history.rps:
 ";
@@ -22,7 +22,14 @@ history.rps:
         [Scoped::everywhere(5), Scoped::in_namespace("007", 6)]
     );
     let notes = notes(&found);
-    let expected = ["shardID", "destination", "namespaceID", "no value", "owner"];
+    let expected = [
+        "shardID",
+        "destination",
+        "namespaceID",
+        "no value",
+        "owner",
+        "is global",
+    ];
     assert_eq!(notes.len(), expected.len(), "{notes:?}");
     for (line, (note, expected)) in (3..).zip(notes.iter().zip(expected)) {
         let place = format!("line {line}: frontend.rps: ");
@@ -88,4 +95,24 @@ fn a_negative_limit_is_zero_only_where_temporal_treats_it_so() {
     let values = &found.values["limit.numPendingSignals.error"];
     assert_eq!(*values, [Scoped::everywhere(0)]);
     parse("limit.maxIDLength: [{ value: -1 }]").expect_err("out of range");
+}
+
+#[test]
+fn an_entry_that_can_never_apply_loads_with_a_warning() {
+    let text = "
+frontend.automaticFailoverTimeout: [{ value: 60s, constraints: { namespace: orders } }]
+limit.blobSize.error: [{ value: 9, constraints: { namespace: orders, taskQueueName: q } }]
+system.witnessAddress: [{ value: 'a:1' }, { value: 'b:1' }]
+SYSTEM.WITNESSADDRESS: [{ value: 'c:1' }]
+frontend.namespaceRPS: [{ value: 9, constraints: { namespace: '' } }]
+limit.historyCount.error: [{ value: 9 }, { value: 8, constraints: { namespace: orders } }]
+matching.numTaskqueueReadPartitions: [{ value: 2, constraints: { taskQueueName: q } }]
+";
+    let notes = check_settings(text).expect("valid");
+    let expected = ["is global", "task queue", "earlier", "earlier", "blank"];
+    assert_eq!(notes.len(), expected.len(), "{notes:?}");
+    for (line, (note, expected)) in (2..).zip(notes.iter().zip(expected)) {
+        assert!(note.starts_with(&format!("line {line}: ")), "{note}");
+        assert!(note.contains(expected), "{note}");
+    }
 }
