@@ -1,8 +1,9 @@
 //! DeleteWorkflowExecution: an open run is terminated; what is left of it is removed by a queue task,
-//! after its end was told to its parent. Operators may also remove this cluster's copy alone.
+//! after its parent and callbacks were notified. Operators may also remove this cluster's copy alone.
 
 use proto_ids::RunKey;
 use proto_messages::meridian::history::v1::{DeleteWorkflowExecutionRequest, Empty};
+use proto_messages::temporal::api::enums::v1::CallbackState;
 use tonic::Status;
 
 use cluster_core::{Durability, Transition};
@@ -59,7 +60,8 @@ async fn delete_copy(engine: &Engine, shard: &Shard, key: RunKey) -> Result<Empt
     Ok(Empty {})
 }
 
-/// Whether a run that goes with its namespace has a parent or children that stay, and have to learn of its end.
+/// Whether a run that goes with its namespace must first notify a parent, children or callers
+/// that stay.
 async fn has_relatives_elsewhere(
     engine: &Engine,
     shard: &Shard,
@@ -79,9 +81,14 @@ async fn has_relatives_elsewhere(
             .children
             .values()
             .map(|child| child.namespace_id.as_str());
-        parent
-            .chain(children)
-            .any(|id| !id.is_empty() && id != key.namespace_id.as_str())
+        let owes_callback = ms.callbacks.values().any(|callback| match callback.state {
+            CallbackState::Standby => ms.is_running(),
+            state => state == CallbackState::Scheduled,
+        });
+        owes_callback
+            || parent
+                .chain(children)
+                .any(|id| !id.is_empty() && id != key.namespace_id.as_str())
     });
     found.await.map_err(|e| error::status(e.into(), key))
 }

@@ -2,11 +2,12 @@
 //! went. The task is done when the run knows, so a callback is repeated after a crash, and never forgotten.
 
 mod completion;
+pub mod owed;
 
 use std::time::Duration;
 
 use cluster_core::{
-    BranchToken, MutableState,
+    BranchToken, MutableState, TaskKind,
     component::{callback::Invoked, update::UpdateStage},
 };
 use cluster_nexus::{
@@ -14,7 +15,7 @@ use cluster_nexus::{
     token::{self, CallbackToken},
 };
 use cluster_rpc::callback_address;
-use cluster_shard::{Outcome, QueuedTask, Shard};
+use cluster_shard::{Outcome, Shard};
 use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::{
     meridian::{
@@ -68,14 +69,17 @@ struct Call {
 pub async fn invoke(
     deps: &ExecutorDeps,
     shard: &Shard,
-    task: &QueuedTask,
+    run: &RunKey,
     id: &str,
     attempt: i32,
 ) -> Outcome {
-    let run = &task.run;
+    let task = TaskKind::Callback {
+        id: id.to_owned(),
+        attempt,
+    };
     let look = |ms: &MutableState| {
         let is_suspended = ms.execution_info.zombie && ms.is_running();
-        (ms.is_pending(&task.task.kind) && !is_suspended).then(|| call(ms, id))
+        (ms.is_pending(&task) && !is_suspended).then(|| call(ms, id))
     };
     let call = match shard.read(run, look).await {
         Ok(Some(Some(call))) => call,

@@ -100,7 +100,7 @@ impl Executor for Timer {
         }
         match (mode, &task.task.kind) {
             (ExecutionMode::Active, TaskKind::Callback { id, attempt }) => {
-                Box::pin(callback::invoke(&self.deps, shard, task, id, *attempt)).await
+                Box::pin(callback::invoke(&self.deps, shard, &task.run, id, *attempt)).await
             }
             (
                 ExecutionMode::Active,

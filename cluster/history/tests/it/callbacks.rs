@@ -2,7 +2,9 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use proto_messages::meridian::history::v1::UpdateWorkflowExecutionRequest;
+use proto_messages::meridian::history::v1::{
+    DeleteWorkflowExecutionRequest, UpdateWorkflowExecutionRequest,
+};
 use proto_messages::temporal::api::{
     common::v1::{
         Callback,
@@ -305,4 +307,46 @@ async fn a_callback_is_not_called_until_its_address_is_allowed() {
     let world = world.reopen_with(Vec::new()).await;
     target.next().await.answer.send("200 OK").unwrap();
     told(&world, "blocked", State::Succeeded).await;
+}
+
+/// Deletes a running workflow, responds to its callback with `statuses`, and waits for its removal.
+async fn check_deletion(world: World, statuses: &[&'static str]) {
+    let mut target = Target::new().await;
+    let request = StartWorkflowExecutionRequest {
+        completion_callbacks: vec![target.callback()],
+        ..start_request("deleted")
+    };
+    world.start_with(request).await.unwrap();
+    let call = DeleteWorkflowExecutionRequest {
+        namespace_id: NS.into(),
+        execution: Some(execution("deleted", "")),
+        ..Default::default()
+    };
+    world.history.delete_workflow_execution(call).await.unwrap();
+    for status in statuses {
+        let asked = target.next().await;
+        assert!(asked.body.contains("terminated"), "{}", asked.body);
+        world.describe("deleted").await.expect("the run is kept");
+        asked.answer.send(status).unwrap();
+    }
+    let removed = async {
+        while world.describe("deleted").await.is_ok() {
+            // Dropping a request fails it.
+            drop(target.requests.try_recv());
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let removed = tokio::time::timeout(Duration::from_secs(60), removed).await;
+    removed.expect("the run is removed");
+}
+
+#[tokio::test]
+async fn a_deleted_run_is_kept_until_its_callback_is_delivered() {
+    check_deletion(World::new().await, &["503 Busy", "200 OK"]).await;
+}
+
+#[tokio::test]
+async fn after_the_grace_period_a_deleted_run_waits_only_for_a_first_attempt() {
+    let world = World::with(vec![("callback.deletionGracePeriod", "0s".into())]).await;
+    check_deletion(world, &["503 Busy"]).await;
 }

@@ -46,6 +46,14 @@ pub struct Turn {
 }
 
 impl Targets {
+    /// Whether so many calls to the target have failed in a row that further calls are suspended.
+    pub fn is_failing(&self, namespace: &str, url: &str) -> bool {
+        let key = (namespace.to_owned(), address(url).to_owned());
+        let known = self.0.lock();
+        let target = known.targets.get(&key);
+        target.is_some_and(|target| target.alone_until.is_some())
+    }
+
     /// Lets a call begin, or says how long it has to wait. After its time alone a target gets one call, on which the others
     /// depend.
     pub fn enter(&self, namespace: &str, url: &str) -> Result<Turn, Duration> {

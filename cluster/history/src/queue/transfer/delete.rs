@@ -11,6 +11,7 @@ use cluster_shard::{
 use super::close::{self, Closed};
 use crate::queue::{
     ExecutorDeps,
+    callback::owed,
     outcome::{LATER, SOON, after_read},
     standby,
 };
@@ -24,7 +25,7 @@ pub enum Cause {
     Retention,
 }
 
-/// A client asked for it. The run's end is told to its parent and children first.
+/// A client asked for it. The run's parent, children and callbacks are notified first.
 pub async fn requested(
     deps: &ExecutorDeps,
     shard: &Shard,
@@ -47,6 +48,10 @@ pub async fn requested(
             Ok(false) => {}
             Err(error) => return after_read(error),
         }
+    }
+    match owed::settle(deps, shard, &task.run, mode).await {
+        Outcome::Done => {}
+        outcome => return outcome,
     }
     let removal = shard.begin_removal();
     let outcome = remove(shard, &task.run, Cause::Asked).await;
@@ -124,6 +129,10 @@ pub async fn expired(
         Ok(true) => return Outcome::Done,
         Ok(false) | Err(TxnError::NamespaceNotFound(_)) => {}
         Err(_) => return Outcome::Retry(SOON),
+    }
+    match owed::settle(deps, shard, &task.run, mode).await {
+        Outcome::Done => {}
+        outcome => return outcome,
     }
     if let Some(outcome) = deps
         .archiver
