@@ -7,5 +7,6 @@ run() {
   with_log "$PYTHON" scenarios/python/smoke.py --address 127.0.0.1:17233 --standby 127.0.0.1:17333
   stop_up
   "$PYTHON" scenarios/python/crossing.py "$DEBUG_BIN"
+  "$PYTHON" scenarios/python/start_local.py "$DEBUG_BIN"
   "$PYTHON" scenarios/python/rollout.py "$DEBUG_BIN"
 }

@@ -29,7 +29,13 @@ enum Command {
     /// Start connected development clusters on this machine.
     Up(cluster_server::UpOptions),
     /// Run one server node from a configuration file.
-    Server(cluster_server::ServerArgs),
+    #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+    Server {
+        #[command(flatten)]
+        args: cluster_server::ServerArgs,
+        #[command(subcommand)]
+        command: Option<ServerCommand>,
+    },
     /// Run a witness for automatic failover, in a third location.
     ///
     /// It keeps its state in one SQLite file. For a replicated witness, use etcd.
@@ -70,6 +76,15 @@ enum Command {
     /// Selected by the name of the program.
     #[command(skip)]
     HealthCheck(Box<health_check::Program>),
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum ServerCommand {
+    /// Run a development server, with the flags of `temporal server start-dev`.
+    ///
+    /// The SDKs' test environments can start it by the path of this binary. See
+    /// docs/guides/test-workflows.md.
+    StartDev(cluster_server::StartDevArgs),
 }
 
 impl Command {
@@ -185,7 +200,10 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 .transpose()?;
             cluster_server::up_with(args, env()).await
         }
-        Command::Server(args) => cluster_server::server(args, env()).await,
+        Command::Server { args, command } => match command {
+            Some(ServerCommand::StartDev(args)) => cluster_server::start_dev(args, env()).await,
+            None => cluster_server::server(args, env()).await,
+        },
         Command::Witness(args) => cluster_server::witness(args, env()).await,
         Command::Schema(command) => cluster_server::schema(command).await,
         Command::Backup(args) => cluster_server::backup(args).await,

@@ -374,7 +374,7 @@ async fn adopt(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn logs(config: &NodeConfig) -> anyhow::Result<()> {
+pub(crate) fn logs(config: &NodeConfig) -> anyhow::Result<()> {
     let filter = std::env::var("RUST_LOG")
         .ok()
         .or_else(|| config.log_filter.clone());

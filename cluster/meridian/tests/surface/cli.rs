@@ -52,7 +52,8 @@ pub struct Command {
     name: String,
     about: String,
     usage: String,
-    has_subcommands: bool,
+    /// Whether it only groups its subcommands, and cannot run itself.
+    is_group: bool,
     arguments: Vec<Argument>,
     /// The text after the options, such as examples.
     epilogue: String,
@@ -187,7 +188,7 @@ fn parse_help(name: &str, help: &str) -> (Command, Vec<String>) {
         name: name.to_owned(),
         about: about.trim().to_owned(),
         usage: usage.to_owned(),
-        has_subcommands: !children.is_empty(),
+        is_group: !children.is_empty() && arguments.is_empty(),
         arguments,
         epilogue: epilogue.trim_end().to_owned(),
     };
@@ -264,7 +265,7 @@ pub fn add_exit_codes(source: &Path, seen: &Observed, surface: &mut Surface) {
 }
 
 pub fn page(commands: &[Command]) -> String {
-    let leaves: Vec<_> = commands.iter().filter(|c| !c.has_subcommands).collect();
+    let leaves: Vec<_> = commands.iter().filter(|c| !c.is_group).collect();
     let uses = |a: &Argument| leaves.iter().filter(|c| c.arguments.contains(a)).count();
     let list = leaves.iter().find(|c| c.name == "namespace list");
     let list = list.expect("namespace list").arguments.iter();
@@ -283,7 +284,7 @@ pub fn page(commands: &[Command]) -> String {
         table(common.clone()),
         page::table(["Command", "Description"], &index.collect::<Vec<_>>()),
     );
-    let is_shown = |c: &&Command| !c.has_subcommands || !c.epilogue.is_empty();
+    let is_shown = |c: &&Command| !c.is_group || !c.epilogue.is_empty();
     for command in commands
         .iter()
         .filter(|c| !c.name.is_empty())
