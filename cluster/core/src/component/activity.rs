@@ -27,7 +27,7 @@ pub(crate) use self::{
     apply::{dispatch_again, fail_started, restart_clocks},
     attempt::{set_request_ids, set_worker_version, start_eager},
     describe::{activity_state, paused_types},
-    options::{check_priority, is_same_priority, snake_case},
+    options::{check_priority, is_same_priority, snake_case, validate_priority},
     record::{pause, read_pause},
     schedule::scheduled,
     state::Earlier,

@@ -10,7 +10,9 @@ use proto_messages::temporal::api::{
         StartChildWorkflowExecutionCommandAttributes,
         UpsertWorkflowSearchAttributesCommandAttributes, command::Attributes as C,
     },
-    common::v1::{ActivityType, Payload, SearchAttributes, WorkflowExecution, WorkflowType},
+    common::v1::{
+        ActivityType, Payload, Priority, SearchAttributes, WorkflowExecution, WorkflowType,
+    },
     enums::v1::{CommandType as T, WorkflowTaskFailedCause as Cause},
     taskqueue::v1::TaskQueue,
     workflow::v1::VersioningOverride,
@@ -257,4 +259,28 @@ fn a_retry_policy_that_was_accepted_is_not_refused_when_the_next_attempt_begins(
     let mut run = Run::with(start_of(request), Limits::default());
     run.seconds(61).fire(TaskKind::RunTimeout);
     assert!(run.new_run.is_some());
+}
+
+#[test]
+fn a_command_with_an_invalid_priority_fails_its_task() {
+    for (priority_key, fairness_weight, key_length, is_valid) in [
+        (1, 1.0, 64, true),
+        (-1, 1.0, 64, false),
+        (1, -1.0, 64, false),
+        (1, 1.0, 65, false),
+    ] {
+        let priority = Some(Priority {
+            priority_key,
+            fairness_weight,
+            fairness_key: "k".repeat(key_length),
+        });
+        let mut scheduled = activity("a");
+        scheduled.priority.clone_from(&priority);
+        for command in [
+            schedule(scheduled),
+            child(|a| a.priority.clone_from(&priority)),
+        ] {
+            assert_eq!(refusal(command).is_none(), is_valid, "{priority:?}");
+        }
+    }
 }

@@ -220,6 +220,11 @@ pub(crate) fn is_same_priority(a: Option<&Priority>, b: Option<&Priority>) -> bo
 
 /// Refuses a priority that makes no sense.
 pub(crate) fn check_priority(priority: Option<&Priority>) -> Result<(), Refusal> {
+    validate_priority(priority).map_err(|fault| Refusal::Invalid(fault.into()))
+}
+
+/// Like [`check_priority`], with Temporal's message as the error.
+pub(crate) fn validate_priority(priority: Option<&Priority>) -> Result<(), &'static str> {
     let Some(priority) = priority else {
         return Ok(());
     };
@@ -232,7 +237,7 @@ pub(crate) fn check_priority(priority: Option<&Priority>) -> Result<(), Refusal>
     } else {
         return Ok(());
     };
-    Err(Refusal::Invalid(fault.into()))
+    Err(fault)
 }
 
 impl ActivityInfo {

@@ -74,6 +74,8 @@ pub(super) fn check<'a>(
     cx.length(BAD, "ActivityType", activity_type)?;
     cx.task_queue(BAD, task_queue)?;
     check_timeouts(a, &about)?;
+    super::validate_priority(a.priority.as_ref())
+        .map_err(|fault| CommandError::new(BAD, format!("invalid priorities: {fault}")))?;
     if let Some(policy) = &a.retry_policy {
         retry::validate(policy).map_err(|text| {
             CommandError::new(

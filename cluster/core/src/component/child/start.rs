@@ -64,6 +64,8 @@ pub(super) fn check<'a>(
     if let Some(policy) = &a.retry_policy {
         retry::validate(policy).map_err(|text| CommandError::new(BAD, text))?;
     }
+    crate::component::activity::validate_priority(a.priority.as_ref())
+        .map_err(|fault| CommandError::new(BAD, fault))?;
     cx.cron(BAD, "StartChildWorkflowExecutionCommand", &a.cron_schedule)?;
     cx.blob(
         BAD,
