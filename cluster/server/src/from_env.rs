@@ -68,7 +68,10 @@ pub(crate) async fn load() -> anyhow::Result<(NodeConfig, PathBuf)> {
         None if variable("POSTGRES_SEEDS")
             .or(variable("MYSQL_SEEDS"))
             .is_none() => {}
-        _ => anyhow::bail!("set DB to postgres12, postgres12_pgx, mysql8, cassandra or sqlite"),
+        found => anyhow::bail!(
+            "DB is {:?}; set DB to postgres12, postgres12_pgx, mysql8, cassandra or sqlite",
+            found.unwrap_or_default()
+        ),
     }
     let bind = variable("BIND_ON_IP").and_then(|text| config::parse_ip(&text));
     let broadcast = match variable("TEMPORAL_BROADCAST_ADDRESS") {
