@@ -105,6 +105,14 @@ struct Report {
     witness: Option<String>,
     witness_error: Option<String>,
     namespaces: Vec<Shown>,
+    problems: Vec<Problem>,
+}
+
+#[derive(Serialize)]
+struct Problem {
+    kind: String,
+    cluster: String,
+    detail: String,
 }
 
 #[derive(Serialize)]
@@ -282,7 +290,13 @@ impl From<GetAutomaticFailoverResponse> for Report {
             policy: one.policy,
             detail: one.detail,
         });
+        let problems = response.problems.into_iter().map(|problem| Problem {
+            kind: output::enum_name(problem.kind().as_str_name(), "PROBLEM_KIND_"),
+            cluster: problem.cluster,
+            detail: problem.detail,
+        });
         Self {
+            problems: problems.collect(),
             cluster: response.cluster,
             witness: given(response.witness_address),
             witness_error: given(response.witness_error),
@@ -335,6 +349,12 @@ impl Report {
                 let witness = report.witness.as_deref().unwrap_or_default();
                 format!("{} reaches the witness at {witness}", report.cluster)
             }));
+            lines.extend(
+                report
+                    .problems
+                    .iter()
+                    .map(|problem| format!("problem: {}", problem.detail)),
+            );
             lines
         })
     }

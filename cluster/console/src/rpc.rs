@@ -45,6 +45,7 @@ service! { "meridian.replication.v1.ReplicationExtensionService" in replication:
 service! { "meridian.failover.v1.FailoverService" in failover:
     "AcceptLedger" AcceptLedgerRequest => AcceptLedgerResponse,
     "CreatePlan" CreatePlanRequest => CreatePlanResponse,
+    "GetAutomaticFailover" GetAutomaticFailoverRequest => GetAutomaticFailoverResponse,
     "GetClusterFacts" GetClusterFactsRequest => ClusterFacts,
     "GetLedger" GetLedgerRequest => GetLedgerResponse,
     "GetOperation" GetOperationRequest => GetOperationResponse,

@@ -5,6 +5,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod changes;
 mod contacts;
 mod discovery;
 mod gossip;
@@ -18,6 +19,7 @@ mod split;
 mod wire;
 mod withdrawal;
 
+pub use changes::HostChange;
 pub use contacts::{ContactError, Contacts, StoreContacts};
 pub use gossip::Timing;
 pub use member::{Member, Role, UnknownRole};

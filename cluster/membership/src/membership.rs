@@ -8,11 +8,16 @@ use std::{
 };
 
 use cluster_runtime::{Env, Metrics, TaskKind, Tasks};
-use tokio::sync::{mpsc, oneshot, watch};
+use parking_lot::Mutex;
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::Instant,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     Contact, Contacts, Member, Rank, Ring, Role,
+    changes::{Changes, HostChange},
     discovery::Discovery,
     gossip::{Ask, CountDropped, Gossip, Timing},
     seal::{KeySource, Seal},
@@ -33,6 +38,7 @@ struct MembershipInner {
     /// The known members of any role or none, this one included.
     all: watch::Sender<Arc<Ring>>,
     withdrawals: watch::Sender<Withdrawals>,
+    changes: Mutex<Changes>,
     /// Set once the process gossips.
     link: OnceLock<Link>,
 }
@@ -90,6 +96,7 @@ impl Membership {
             rings,
             all: watch::Sender::default(),
             withdrawals: watch::Sender::default(),
+            changes: Mutex::default(),
             link: OnceLock::new(),
         }))
     }
@@ -215,6 +222,11 @@ impl Membership {
         Rank::of(as_started.chain([&*self.0.me]))
     }
 
+    /// Returns the hosts that this process has seen fail, withdraw or restart.
+    pub fn host_changes(&self) -> Vec<HostChange> {
+        self.0.changes.lock().list(Instant::now())
+    }
+
     pub(crate) fn has_withdrawn(&self, cause: Cause) -> bool {
         self.0.withdrawals.borrow().contains_key(&cause)
     }
@@ -297,6 +309,7 @@ impl Membership {
     /// Publishes the rings these members make; only those that differ wake watchers.
     pub(crate) fn show(&self, members: impl IntoIterator<Item = Arc<Member>>) {
         let members: Vec<_> = members.into_iter().collect();
+        self.0.changes.lock().observe(&members, Instant::now());
         self.0
             .all
             .send_replace(Arc::new(Ring::new(members.iter().cloned())));

@@ -8,7 +8,7 @@
 
 mod rules;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cluster_membership::{Member, Membership, Role};
 use cluster_runtime::{Metrics, TaskKind, Tasks};
@@ -171,6 +171,13 @@ impl Probe {
         ServingReport {
             state: states.max().unwrap_or_default().into(),
             services: services.into(),
+            host_changes: self
+                .0
+                .membership
+                .host_changes()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
         }
     }
 
@@ -219,8 +226,9 @@ impl Probe {
         for (index, role) in roles.iter().copied().enumerate() {
             for member in self.0.membership.ring(role).members().cloned() {
                 calls.push(async move {
-                    let response = self.0.targets.ask(role, member.clone()).await;
-                    self.0.services.lock()[index].observe(&member.id, response, Instant::now());
+                    let name = host_name(&member);
+                    let response = self.0.targets.ask(role, member).await;
+                    self.0.services.lock()[index].observe(&name, response, Instant::now());
                 });
             }
         }
@@ -232,12 +240,17 @@ impl Probe {
         let (mut services, now) = (self.0.services.lock(), Instant::now());
         for (service, role) in services.iter_mut().zip(ROLES) {
             let ring = self.0.membership.ring(role);
-            let ids = Vec::from_iter(ring.members().map(|member| member.id.as_str()));
-            service.set_hosts(&ids, now);
+            let names = BTreeSet::from_iter(ring.members().map(|member| host_name(member)));
+            service.set_hosts(&Vec::from_iter(names.iter().map(String::as_str)), now);
         }
         services[ROLES.len()].set_hosts(&[""], now);
         services.each_mut().map(visit)
     }
+}
+
+/// Operators know a host by its address. The start of its id differs after a restart.
+fn host_name(member: &Member) -> String {
+    format!("{} ({:.8})", member.gossip, member.id)
 }
 
 fn log_change(report: &ServiceReport, before: ServingState) {

@@ -21,6 +21,8 @@ const ROUNDS_MIN: u32 = 3;
 /// that time to take the shards of a failed host.
 const UNSERVED_ROUNDS_MAX: u32 = 10;
 
+/// A healthy database commits in milliseconds, also across availability zones.
+const SLOW_COMMIT: Duration = Duration::from_millis(250);
 /// A history host does not commit again if its last commit is this recent.
 const RECENT: Duration = Duration::from_millis(500);
 
@@ -58,6 +60,8 @@ fn essential(report: &ServingReport) -> impl Iterator<Item = &ServiceReport> {
 pub struct HostResponse {
     /// How long ago the host last completed the probe's work.
     pub work_age: Duration,
+    /// How long the fastest of its last few commits took.
+    pub commit_time: Duration,
     /// What it cannot do at the moment.
     pub fault: Option<String>,
     /// Why it counts as slow although it works, such as "is shedding load".
@@ -283,6 +287,13 @@ impl Host {
         if idle < SLOW_AFTER {
             return match response.caveat {
                 Some(caveat) => (Slow, caveat.to_owned()),
+                None if SLOW_COMMIT <= response.commit_time => {
+                    let millis = response.commit_time.as_millis();
+                    (
+                        Slow,
+                        format!("needs {millis} ms for a commit, so the database is slow"),
+                    )
+                }
                 None => (Serving, String::new()),
             };
         }

@@ -18,8 +18,9 @@ use proto_ids::{ClusterName, NamespaceId, RangeId, RunKey, ShardId, Timestamp, m
 use schema_store::Store;
 
 use crate::{
-    background::Background, barriers::Frozen, error::TxnError, gate::Gate, limits::NamespaceLimits,
-    metrics::Meters, options::ShardsOptions, rejections::Rejections,
+    background::Background, barriers::Frozen, commit_times::CommitTimes, error::TxnError,
+    gate::Gate, limits::NamespaceLimits, metrics::Meters, options::ShardsOptions,
+    rejections::Rejections,
 };
 
 /// Visibility rows that the store has not accepted yet.
@@ -63,6 +64,7 @@ pub(crate) struct Host {
     pub(crate) frozen: Frozen,
     pub(crate) gate: Gate,
     pub(crate) rejections: Mutex<Rejections>,
+    pub(crate) commit_times: Mutex<CommitTimes>,
     /// The visibility writers whose rows are being written or retried.
     pub(crate) unwritten_rows: Mutex<BTreeMap<usize, UnwrittenRows>>,
     /// When a confirmation of each namespace was last seen to be overdue, or a shard acquired.
@@ -94,6 +96,7 @@ impl Host {
             frozen: Frozen::default(),
             gate: Gate::default(),
             rejections: Mutex::default(),
+            commit_times: Mutex::default(),
             unwritten_rows: Default::default(),
             last_stalls: Mutex::default(),
             lost: tokio::sync::Notify::new(),

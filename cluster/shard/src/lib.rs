@@ -28,6 +28,7 @@ mod change_log;
 mod changes;
 mod checksum;
 mod commit;
+mod commit_times;
 mod confirmation;
 mod controller;
 mod damaged_runs;

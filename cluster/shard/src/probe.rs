@@ -31,6 +31,8 @@ const WAIT: Duration = Duration::from_millis(500);
 pub struct CommitHealth {
     /// The time since the last commit that counts.
     pub age: Duration,
+    /// How long the fastest of the last few commits took.
+    pub commit_time: Duration,
     /// How long the slowest commit lane has been waiting for the store.
     pub longest_wait: Duration,
     /// Why real writes are rejected, or why the last empty commit failed if none has succeeded since.
@@ -108,6 +110,7 @@ impl CommitProbe {
             Some(period) => (committed_at.min(period.since), Some(period.error)),
             None => (committed_at, self.failure_since(committed_at)),
         };
+        let commit_time = self.shards.host().commit_times.lock().fastest();
         let unwritten = self.shards.host().unwritten_rows.lock().clone();
         let unwritten = unwritten.into_values().min_by_key(|rows| rows.since);
         let has_synchronous = !self.shards.host().deps.registry.synchronous().is_empty();
@@ -123,6 +126,7 @@ impl CommitProbe {
                 .map_or(Duration::ZERO, |rows| rows.since.elapsed()),
             visibility_error: unwritten.and_then(|rows| rows.error),
             age: worked_at.elapsed(),
+            commit_time,
             longest_wait: waiting_since.map_or(Duration::ZERO, |since| since.elapsed()),
             error,
             missing_shards: self.shards.missing().len(),
@@ -168,7 +172,15 @@ impl CommitProbe {
     async fn serve(self: Arc<Self>) {
         loop {
             self.wanted.notified().await;
+            let sent_at = Instant::now();
             let ended = self.commit_nothing().await;
+            if ended.is_ok() {
+                self.shards
+                    .host()
+                    .commit_times
+                    .lock()
+                    .record(sent_at.elapsed());
+            }
             {
                 let mut last = self.last.lock();
                 match ended {

@@ -10,7 +10,8 @@ use std::{
 };
 
 use cluster_jobs::{Job, Jobs, Next, Run, changed};
-use damping::{Damping, STEADY_FOR};
+use damping::Damping;
+pub(crate) use damping::STEADY_FOR;
 use futures::{StreamExt, future::join_all, stream};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::NamespaceId;

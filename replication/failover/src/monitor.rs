@@ -10,6 +10,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_probe::Probe;
 use cluster_runtime::{Settings, Tasks};
+use link::{Link, LinkFault};
 use namespaces::{Namespace, Refusal, clusters::release};
 use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{ClusterFacts, GetClusterFactsRequest, ServingReport};
@@ -30,6 +31,7 @@ use crate::{peer, settings::PROBE_TIMEOUT};
 
 pub(crate) mod commits;
 mod confirming;
+pub(crate) mod link;
 mod poller;
 pub(crate) mod state;
 pub(crate) mod work;
@@ -41,6 +43,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A later report on the services counts as a miss.
 const MISS_AFTER: Duration = Duration::from_secs(1);
+/// Outlasts one missed call.
+const REPORT_VALID_FOR: Duration = Duration::from_secs(4);
 
 /// Observes the clusters, including this one, from one frontend. Clones share their observations.
 #[derive(Clone)]
@@ -73,6 +77,9 @@ enum Work {
 #[derive(Default)]
 struct Peer {
     state: watch::Sender<PeerState>,
+    link: Mutex<Link>,
+    /// Its last report on its services, and when that arrived.
+    services: Mutex<Option<(Instant, ServingReport)>>,
     /// The release in the last response. The directory has it later, and only if its write succeeds.
     release: Mutex<Option<Release>>,
     /// When a plan last asked. `Some` exactly while a task observes [`Signal::Commits`].
@@ -150,16 +157,36 @@ impl Monitor {
 
     /// Requests the cluster's report on its services, and records the result.
     pub(crate) async fn observe_services(&self, cluster: &ClusterName, namespace: &Namespace) {
-        let health = match timeout(MISS_AFTER, self.report(cluster, namespace, Work::Recent)).await
-        {
-            Ok(Ok(Some(report))) => Some(health(&report)),
+        let sent_at = Instant::now();
+        let response = timeout(MISS_AFTER, self.report(cluster, namespace, Work::Recent)).await;
+        let now = Instant::now();
+        let peer = self.peer(cluster);
+        let health = match response {
+            Ok(Ok(Some(report))) => {
+                let health = health(&report);
+                *peer.services.lock() = Some((now, report));
+                Some(health)
+            }
             // An older release has no report, and is never replaced automatically.
             Ok(Ok(None)) => Some(Health::Serving),
             Ok(Err(_)) | Err(_) => None,
         };
-        self.peer(cluster)
-            .state
-            .send_modify(|state| state.observe(Signal::Services, health, Instant::now()));
+        peer.link
+            .lock()
+            .observe(health.is_some().then(|| now - sent_at), now);
+        peer.state
+            .send_modify(|state| state.observe(Signal::Services, health, now));
+    }
+
+    /// Returns the report that [`Self::observe_services`] has received, unless it is outdated.
+    pub(crate) fn observed_services(&self, cluster: &ClusterName) -> Option<ServingReport> {
+        let (received_at, report) = self.peer(cluster).services.lock().clone()?;
+        (received_at.elapsed() < REPORT_VALID_FOR).then_some(report)
+    }
+
+    /// Judges the link by the calls of [`Self::observe_services`].
+    pub(crate) fn link_fault(&self, cluster: &ClusterName) -> Option<LinkFault> {
+        self.peer(cluster).link.lock().fault(Instant::now())
     }
 
     /// Records the cluster's heartbeat from a successful read of the witness.

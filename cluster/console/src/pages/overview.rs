@@ -1,7 +1,7 @@
 //! The overview: the diagram, and a table of namespaces with the most urgent first.
 
 use maud::{Markup, html};
-use proto_failover::meridian::failover::v1::ReadinessState;
+use proto_failover::meridian::failover::v1::{GetAutomaticFailoverRequest, ReadinessState};
 use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tonic::Status;
 
@@ -11,7 +11,7 @@ use crate::{
     format,
     layout::{Page, Section},
     readiness::{Namespace, Replica},
-    snapshot::Snapshot,
+    snapshot::{Snapshot, briefly},
     topology::Health,
     url::{self, ROOT},
     visit::Visit,
@@ -25,7 +25,9 @@ const WARNINGS_SHOWN: usize = 3;
 type Row<'a> = (&'a Namespace, Replica<'a>);
 
 pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
-    let (snapshot, namespaces) = tokio::try_join!(Snapshot::read(visit, ""), list(visit))?;
+    let (mut snapshot, namespaces, problems) =
+        tokio::try_join!(Snapshot::read(visit, ""), list(visit), problems(visit))?;
+    snapshot.warnings.extend(problems);
     let mut rows = Vec::from_iter(namespaces.iter().map(|n| (n, n.worst_replica(&snapshot))));
     rows.sort_by_key(|(namespace, replica)| (replica.urgency(), &namespace.name));
     let body = html! {
@@ -36,6 +38,17 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
         (Command::new(visit, "replication status").flag("--watch", true))
     };
     Ok(Page::new("Overview", Section::Overview, body).refreshed(snapshot.refresh()))
+}
+
+/// Returns the problems that `meridian auto status` prints. If they are late, the refresh shows them.
+async fn problems(visit: &Visit) -> Result<Vec<String>, Status> {
+    let call = visit.call(GetAutomaticFailoverRequest::default());
+    let response = briefly(visit, call).await.transpose()?.unwrap_or_default();
+    Ok(response
+        .problems
+        .into_iter()
+        .map(|problem| problem.detail)
+        .collect())
 }
 
 async fn list(visit: &Visit) -> Result<Vec<Namespace>, Status> {

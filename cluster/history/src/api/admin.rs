@@ -46,6 +46,7 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
         visibility_fault,
         unconfirmed_namespace_ids: health.unconfirmed.iter().map(ToString::to_string).collect(),
         work_age: Some(proto_messages::time::duration_to_proto(health.age)),
+        commit_time: Some(proto_messages::time::duration_to_proto(health.commit_time)),
         fault,
         is_overloaded: health.is_overloaded,
         owned_shards: health.served_shards as u32,

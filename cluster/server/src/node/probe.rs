@@ -53,6 +53,7 @@ impl Hosts {
         match response {
             Ok(response) => Ok(HostResponse {
                 work_age: time::duration_from_proto(response.work_age.as_ref()),
+                commit_time: time::duration_from_proto(response.commit_time.as_ref()),
                 fault: Some(response.fault).filter(|fault| !fault.is_empty()),
                 caveat: response.is_overloaded.then_some("is shedding load"),
                 visibility_fault: Some(response.visibility_fault).filter(|fault| !fault.is_empty()),

@@ -322,7 +322,11 @@ impl<S: Owner + Followers> Driver<S> {
         batch.follows = last
             .map(|last| last.seq)
             .filter(|_| !mutant::is(Mutant::RollbackIgnored));
+        let sent_at = Instant::now();
         let ended = self.host.deps.store.execution.commit(batch).await;
+        if ended.is_ok() {
+            self.host.commit_times.lock().record(sent_at.elapsed());
+        }
         if matches!(ended, Err(CommitError::RolledBack)) {
             host.suspect(epoch, MISSING_COMMIT.to_owned());
         }

@@ -24,6 +24,7 @@ use super::{
     explain,
     heartbeat::{Reading, ReadingError},
     member::Member,
+    problems,
     standby::{self, Protection, Verdicts},
 };
 
@@ -55,7 +56,9 @@ pub(crate) async fn report(
         Some(member) => assessment.describe(member),
         None => describe_other(namespace),
     };
+    let peers = assessment.members.values().map(|member| &member.peer);
     GetAutomaticFailoverResponse {
+        problems: problems::list(deps, &peers.collect()),
         cluster: deps.cluster.clusters.current_name().to_string(),
         witness_address: deps.witness.address(),
         witness_error: assessment.witness_error().unwrap_or_default(),

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// A standby that is lost again this soon after its return flaps.
 const FLAP_WITHIN: Duration = Duration::from_secs(30);
 /// How long a standby that flaps must respond without a gap.
-pub(super) const STEADY_FOR: Duration = Duration::from_secs(15);
+pub(crate) const STEADY_FOR: Duration = Duration::from_secs(15);
 
 /// The recent phases of one namespace.
 pub(super) struct Damping {

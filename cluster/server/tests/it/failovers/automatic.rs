@@ -215,7 +215,10 @@ async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
 async fn an_armed_namespace_is_ready_before_the_verification_has_followed_a_move() {
     simulate();
     let sites = armed("").await;
-    tokio::time::sleep(Duration::from_secs(40)).await;
+    until("the runs are verified", async || {
+        cli(&sites.west, "verify").await.0 == 0
+    })
+    .await;
     expect(&sites.west, 0, "namespace switchover --to east").await;
     assert_eq!(state(&sites.east).await, "armed");
     expect(&sites.east, 0, "readiness").await;
@@ -335,14 +338,21 @@ async fn an_isolated_cluster_fails_the_health_route_without_a_write() {
     simulate();
     let sites = armed("").await;
     sites.witness.kill().await;
-    tokio::time::sleep(Duration::from_secs(8)).await;
+    until("west has lost the witness", async || {
+        0.0 < sites.west.metric("meridian_witness_unavailable")
+    })
+    .await;
     assert!(health(&sites.west).await.contains("200 OK"));
     sites.east.node.kill().await;
-    tokio::time::sleep(Duration::from_secs(7)).await;
-    let response = health(&sites.west).await;
-    assert!(
-        response.contains("503") && response.contains("does not confirm"),
-        "{response}"
-    );
+    let killed_at = tokio::time::Instant::now();
+    until("west fails the route", async || {
+        let response = health(&sites.west).await;
+        response.contains("503") && response.contains("does not confirm")
+    })
+    .await;
+    assert!(killed_at.elapsed() < Duration::from_secs(7));
+    let report = expect(&sites.west, 1, "auto status").await;
+    let problem = &report["problems"][0];
+    assert_eq!([&problem["kind"], &problem["cluster"]], ["link", "east"]);
     stop([sites.west]).await;
 }
