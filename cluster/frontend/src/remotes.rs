@@ -40,10 +40,9 @@ impl RemoteFrontends {
                 "cluster {cluster} is not connected to this cluster; check `meridian cluster list`"
             ))
         })?;
+        let channels = self.channels.for_peer(info.release.as_ref());
         Ok(Remote {
-            lease: self
-                .channels
-                .lease(info.address.as_str(), Traffic::Forwarded)?,
+            lease: channels.lease(info.address.as_str(), Traffic::Forwarded)?,
             http_address: info.http_address.clone(),
             channels: self.channels.clone(),
         })
@@ -77,11 +76,10 @@ impl PeerVersions for RemoteFrontends {
         id: &NamespaceId,
     ) -> Option<FailoverVersion> {
         let known = self.clusters.get(cluster)?;
-        // Responses of synchronous namespaces wait for this call. A Temporal cluster has no release.
-        let channel = match known.release {
-            Some(_) => self.channels.watched().get(known.address.as_str()),
-            None => self.channels.get(known.address.as_str()),
-        };
+        let channel = self
+            .channels
+            .for_peer(known.release.as_ref())
+            .get(known.address.as_str());
         let client = AdminServiceClient::new(channel.ok()?);
         let mut client = client.metadata(self.token.headers().ok()?);
         let request = GetNamespaceRequest {

@@ -10,7 +10,7 @@ use cluster_runtime::network::{SharedNetwork, Socket};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
 use parking_lot::RwLock;
-use proto_ids::maps::HashMap;
+use proto_ids::{Release, maps::HashMap};
 use rustls_pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 use tonic::{
@@ -213,6 +213,15 @@ impl Channels {
         Self {
             pool: self.pool.clone(),
             pings: Pings::Frequent,
+        }
+    }
+
+    /// The connections for a cluster that has announced this release. A Temporal cluster has none.
+    #[must_use]
+    pub fn for_peer(&self, release: Option<&Release>) -> Self {
+        match release {
+            Some(_) => self.watched(),
+            None => self.clone(),
         }
     }
 

@@ -2,12 +2,13 @@
 
 use std::{
     cell::OnceCell,
+    net::SocketAddr,
     time::{Duration, SystemTime},
 };
 
 use cluster_runtime::{Env, network::Listening};
 
-use crate::Simulation;
+use crate::{Link, Simulation};
 
 const SEED: u64 = 1;
 
@@ -52,4 +53,9 @@ pub fn wall_time() -> SystemTime {
 pub async fn listen_on_free_port() -> Box<dyn Listening> {
     let any = ([127, 0, 0, 1], 0).into();
     env().network.listen(any).await.expect("a free port")
+}
+
+/// Opens a route to a server that the test can disturb. Needs [`simulate`].
+pub fn link(target: SocketAddr) -> Link {
+    SIMULATION.with(|simulation| simulation.get().expect("a simulated test").link(target))
 }

@@ -8,7 +8,7 @@ use cluster_membership::Role;
 use cluster_rpc::status;
 use namespaces::{HostView, Namespace, ReconnectWindow, WriteRight};
 use proto_ids::{
-    ClusterName, FormatLevel,
+    ClusterName, FormatLevel, Timestamp,
     mutant::{self, Mutant},
 };
 use proto_messages::temporal::api::{
@@ -41,6 +41,8 @@ const END_POLL_GRACE: Duration = Duration::from_secs(3);
 const LEAVE_GRACE: Duration = Duration::from_millis(500);
 /// How long any other forwarded call may take after a failover. A running cluster responds sooner.
 const FORWARD_GRACE: Duration = Duration::from_secs(2);
+/// A load balancer has left the old cluster this long after a takeover.
+const REROUTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// How long a poll waits here, at most, for a cluster that cannot be reached. Refused, workers would pause for up to ten
 /// seconds, and be missed when another cluster takes over.
@@ -311,6 +313,9 @@ impl Host {
             Ok(both) => both,
             Err(refused) => return Ended::Answered(Err(refused)),
         };
+        if rpc.row().long_poll == LongPoll::Task {
+            self.wait_until_rerouted(&call.namespace).await;
+        }
         let is_long = rpc.is_long() && may_forward;
         let mut headers = redirect::headers(&call.headers, &self.clusters.current_name());
         if let Some(value) = call.onward(()).metadata().get("grpc-timeout") {
@@ -349,6 +354,20 @@ impl Host {
         match timeout(LEAVE_GRACE, forward).await {
             Ok(Ok(answer)) if !answer.is_empty() => Ended::Answered(Ok(answer)),
             Ok(_) | Err(_) => Ended::Moved,
+        }
+    }
+
+    /// After a takeover, the load balancer closes this cluster's connections just as the new active
+    /// cluster dispatches the outage's backlog. Forwarded polls would take those tasks and lose them.
+    async fn wait_until_rerouted(&self, namespace: &Namespace) {
+        if namespace.automatic_policy().is_some()
+            && let Some(takeover) = namespace.last_forced_failover()
+        {
+            // The time is the other cluster's. A skew only changes the wait, within its bound.
+            let elapsed = Timestamp::from_nanos(self.clock.now_nanos()).since(takeover);
+            if elapsed < REROUTED_WITHIN {
+                tokio::time::sleep(REROUTED_WITHIN.saturating_sub(elapsed)).await;
+            }
         }
     }
 

@@ -129,6 +129,7 @@ impl Outbound {
         let remote = Remote {
             lease: self
                 .channels
+                .for_peer(cluster.release.as_ref())
                 .lease(cluster.address.as_str(), Traffic::Forwarded)
                 .map_err(|refused| status::unavailable(refused.message()))?,
             http_address: cluster.http_address.clone(),

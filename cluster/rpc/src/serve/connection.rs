@@ -251,6 +251,9 @@ fn protocol(options: &ServeOptions) -> auto::Builder<TokioExecutor> {
         .initial_connection_window_size(options.window_bytes)
         .initial_stream_window_size(options.window_bytes)
         .max_concurrent_streams(options.streams_max)
+        // A balancer that has held a connection delivers its cancelled calls together. The default
+        // of 20 would close it. Each one costs less than an open call, which has the same limit.
+        .max_pending_accept_reset_streams(options.streams_max as usize)
         .max_header_list_size(options.header_bytes_max)
         .keep_alive_interval(Some(options.ping_every))
         .keep_alive_timeout(options.ping_timeout)

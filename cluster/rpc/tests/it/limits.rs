@@ -38,7 +38,10 @@ use tonic::{Code, Request, Response, Status, Streaming, codegen::BoxStream, serv
 
 /// The first bytes of an HTTP/2 client: the preface and empty settings.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
+const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 
 /// The large answers.
@@ -373,4 +376,23 @@ async fn who_holds_most_has_to_go_when_there_is_too_much() {
         "{told}"
     );
     assert_eq!(frame(&mut modest).await.unwrap().0, SETTINGS);
+}
+
+#[tokio::test]
+async fn cancelled_calls_that_arrive_together_leave_the_connection_open() {
+    let encode = |kind, flags, stream: u32, content: &[u8]| {
+        let head = [0, 0, content.len() as u8, kind, flags];
+        [&head[..], &stream.to_be_bytes(), content].concat()
+    };
+    let served = serve(ServeOptions::public()).await;
+    let mut held = Vec::new();
+    for stream in (1..400).step_by(2) {
+        // POST, http and /, from the static table. The flag ends the headers, and 8 is CANCEL.
+        held.extend(encode(HEADERS, 4, stream, &[0x83, 0x86, 0x84]));
+        held.extend(encode(RST_STREAM, 0, stream, &8_u32.to_be_bytes()));
+    }
+    held.extend(encode(PING, 0, 0, b"the last"));
+    let mut stream = greet(served.at).await;
+    stream.write_all(&held).await.unwrap();
+    while frame(&mut stream).await.expect("still open") != (PING, b"the last".to_vec()) {}
 }

@@ -310,8 +310,12 @@ impl Cluster {
     }
 
     pub async fn connect(&self, other: &Cluster) {
+        self.connect_at(other.address.clone()).await;
+    }
+
+    pub async fn connect_at(&self, frontend_address: String) {
         let request = operator::AddOrUpdateRemoteClusterRequest {
-            frontend_address: other.address.clone(),
+            frontend_address,
             enable_remote_cluster_connection: true,
             enable_replication: true,
             ..Default::default()

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use cluster_runtime::network::Listening;
 use ring::hmac;
-use scenarios_sim::test_env::{listen_on_free_port, simulate};
+use scenarios_sim::test_env::{link, listen_on_free_port, simulate};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
@@ -31,6 +31,26 @@ async fn a_forwarded_call_ends_when_its_cluster_stops_being_active() {
     let error = result.unwrap_err();
     assert_eq!(error.code(), tonic::Code::Unavailable);
     assert!(error.message().contains("no longer active"), "{error}");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn forwarding_replaces_a_connection_that_was_lost_silently() {
+    simulate();
+    let (west, east) = pair(|_| {}).await;
+    let link = link(west.address.parse().unwrap());
+    east.connect_at(link.address.to_string()).await;
+    let start = async |id| {
+        let request = within(start_request(id), 4_000);
+        east.workflows().start_workflow_execution(request).await
+    };
+    start("a").await.unwrap();
+    link.lose_connections();
+    assert_eq!(
+        start("b").await.unwrap_err().code(),
+        tonic::Code::Unavailable
+    );
+    start("b").await.unwrap();
     stop([west, east]).await;
 }
 
