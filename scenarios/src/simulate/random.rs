@@ -3,6 +3,7 @@
 //! Every run parses the text that a failure prints, so the printed file reproduces the failure.
 
 mod automatic;
+mod grey;
 mod outline;
 
 use std::{path::PathBuf, process::ExitCode};
@@ -24,6 +25,8 @@ use outline::Outline;
 pub(crate) enum Shape {
     /// Two synchronous clusters with automatic failover.
     Witness,
+    /// The same, with faults that leave a cluster running but partly broken.
+    Grey,
     /// Three clusters.
     ThreeClusters,
 }

@@ -5,6 +5,8 @@
 
 use cluster_runtime::Random;
 
+use super::grey::GreyFault;
+
 const CLUSTERS: [&str; 2] = ["west", "east"];
 /// Below and above the times after which a cluster continues alone or takes over.
 const RUN_MS: [u64; 5] = [500, 2_000, 3_500, 5_000, 8_000];
@@ -46,6 +48,7 @@ enum Fault {
     /// A value of the step `witness`.
     Witness(&'static str),
     FlappingWitness,
+    Grey(GreyFault),
 }
 
 impl Episode {
@@ -84,8 +87,21 @@ impl Episode {
         }
     }
 
+    /// Replaces the first fault with a grey one, on which the others then pile up.
+    pub(super) fn begin_with_grey_fault(&mut self, random: &Random) {
+        let (fault, _, run_ms) = &mut self.faults[0];
+        *fault = Fault::Grey(GreyFault::draw(random));
+        // Hosts withdraw, and shards count as unserved, later than a cluster counts as dead.
+        *run_ms *= 2;
+        // A database or link that fails at random can do so just after a correct `armed`.
+        self.status_test = self.status_test.map(|_| StatusTest::AfterRepairs);
+    }
+
+    pub(super) fn has_grey_fault(&self) -> bool {
+        matches!(self.faults[0], (Fault::Grey(_), ..))
+    }
+
     pub(super) fn steps(&self) -> Vec<String> {
-        let run = |ms: u64| format!(r#"do = "run", for = "{ms}ms""#);
         let ms = self.latency_ms;
         let latency = (0 < ms).then(|| format!(r#"do = "delay", by = "{ms}ms""#));
         let heal = r#"do = "heal""#.to_owned();
@@ -116,6 +132,10 @@ impl Episode {
                     repairs.push(on_cluster(if is_kill { "start" } else { "thaw" }));
                     stopped.push(cluster);
                 }
+                Fault::Grey(fault) => {
+                    steps.extend(fault.steps(cluster));
+                    repairs.extend(fault.repair(cluster));
+                }
                 Fault::Partition => steps.push(partition),
                 Fault::OneWayPartition => steps.push(format!(r#"{partition}, from = "{cluster}""#)),
                 Fault::Isolation => steps.extend([partition, witness("cut")]),
@@ -138,6 +158,10 @@ impl Episode {
         }
         [steps, repairs, REARM.map(str::to_owned).into(), vec![heal]].concat()
     }
+}
+
+pub(super) fn run(ms: u64) -> String {
+    format!(r#"do = "run", for = "{ms}ms""#)
 }
 
 pub(super) fn pick<T: Copy>(random: &Random, values: &[T]) -> T {
