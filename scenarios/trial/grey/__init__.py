@@ -1,0 +1,1 @@
+"""The matrix of grey failures. See docs/internals/application-trial.md."""
