@@ -4,10 +4,12 @@ use std::{
     error::Error,
     io,
     path::PathBuf,
+    pin::pin,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_runtime::network::{SharedNetwork, Socket};
@@ -18,6 +20,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
 };
 use object_store::client as cloud;
+use tokio::time::timeout;
 
 use crate::{
     connector::Connector,
@@ -38,13 +41,18 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// For each server.
 const IDLE_CONNECTIONS_MAX: usize = 128;
 
+/// If a store takes this long to respond, later calls use new connections.
+const RECONNECT_AFTER: Duration = Duration::from_secs(2);
+
+type Pool = legacy::Client<Connector, Full<Bytes>>;
+
 /// Calls HTTP servers. Clones share their connections and trusted CAs.
 #[derive(Clone, Debug)]
 pub struct WebClient(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    pool: legacy::Client<Connector, Full<Bytes>>,
+    pool: ArcSwap<Pool>,
     options: Options,
 }
 
@@ -125,18 +133,26 @@ impl WebClient {
     /// A user and password in the URL are sent as Basic authorization, unless the request already
     /// has an `authorization` header.
     pub async fn call(&self, request: Request<Bytes>) -> Result<Response<Bytes>, WebError> {
+        let pool = self.0.pool.load_full();
         let exchange = async {
-            let response = self.0.pool.request(self.prepare(request)?).await;
+            let response = pool.request(self.prepare(request)?).await;
             let (head, body) = response.map_err(|error| root_cause(&error))?.into_parts();
             let body = Limited::new(body, self.0.options.response_bytes_max);
             Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
         };
-        match self.0.options.timeout {
-            Some(limit) => tokio::time::timeout(limit, exchange)
-                .await
-                .unwrap_or_else(|_| Err(format!("no response within {limit:?}").into())),
-            None => exchange.await,
+        let mut exchange = pin!(exchange);
+        let Some(limit) = self.0.options.timeout else {
+            return exchange.await;
+        };
+        if let Ok(result) = timeout(limit.min(RECONNECT_AFTER), &mut exchange).await {
+            return result;
         }
+        // A NAT or a proxy may have forgotten all connections, and each would then fail a call.
+        // This call continues, because the store may only be slow.
+        let replacement = Arc::new(self.0.options.empty_pool());
+        self.0.pool.compare_and_swap(&pool, replacement);
+        let result = timeout(limit.saturating_sub(RECONNECT_AFTER), exchange).await;
+        result.unwrap_or_else(|_| Err(format!("no response within {limit:?}").into()))
     }
 
     fn prepare(&self, request: Request<Bytes>) -> Result<Request<Full<Bytes>>, WebError> {
@@ -165,12 +181,18 @@ impl WebClient {
     }
 
     fn build(options: Options) -> Self {
-        let pool = legacy::Client::builder(TokioExecutor::new())
+        let pool = ArcSwap::from_pointee(options.empty_pool());
+        Self(Arc::new(Inner { pool, options }))
+    }
+}
+
+impl Options {
+    fn empty_pool(&self) -> Pool {
+        legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(options.idle_connections_max)
-            .build(options.connector.clone());
-        Self(Arc::new(Inner { pool, options }))
+            .pool_max_idle_per_host(self.idle_connections_max)
+            .build(self.connector.clone())
     }
 }
 

@@ -9,6 +9,7 @@
     reason = "statements that the databases share are compiled once per driver"
 )]
 
+mod addresses;
 mod deletions;
 mod literal;
 mod lookups;

@@ -4,12 +4,14 @@
 //! all older ones, since they lead to the same server. The driver's pool has neither rule, and it
 //! pings after each use, which doubles the round trips. A deadline starts again whenever the server
 //! confirms that the statement waits for a lock or a commit, since a retry would only wait behind it.
+//! A statement fails before its deadline if the server shows that its connection is lost.
 //!
 //! Nothing here is specific to one database; a [`Connector`] supplies that.
 
 use std::{
+    collections::BTreeMap,
     io,
-    pin::pin,
+    pin::{Pin, pin},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -25,12 +27,16 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
+mod activity;
 mod deadlines;
 mod dial;
+mod loss;
 mod primary;
 mod purpose;
 mod timeline;
 
+use activity::{Activities, Snapshot};
+pub(crate) use activity::{Activity, Backend};
 use deadlines::{Deadlines, while_waiting};
 pub(crate) use primary::Primary;
 pub(crate) use purpose::{CANCEL_AFTER, Purpose, QUERY_WITHIN};
@@ -62,29 +68,19 @@ pub(crate) trait Connector: Send + Sync + 'static {
     /// Waits for the statement of a caller that left, and rolls back a transaction if one is open.
     fn drain(&self, session: &mut Self::Session) -> impl Future<Output = sqlx::Result<()>> + Send;
 
-    /// Returns the server process that runs the session's statements, if it is known.
-    fn backend(_session: &Self::Session) -> Option<Backend> {
-        None
-    }
+    /// Returns the backend that runs the session's statements.
+    fn backend(session: &Self::Session) -> Backend;
 
-    /// Whether a new connection finds this backend waiting for a lock or for a durable commit.
-    fn is_waiting(&self, _backend: Backend) -> impl Future<Output = bool> + Send {
-        async { false }
-    }
+    /// Returns the server's backends that are not known to be idle, by id.
+    fn busy_backends(
+        session: &mut Self::Session,
+    ) -> impl Future<Output = sqlx::Result<BTreeMap<i64, Activity>>> + Send;
 
     /// Tells the server that the session ends.
     fn close(session: Self::Session) -> impl Future<Output = ()> + Send;
 
     /// Whether the error means that the session, or its server, can no longer be used.
     fn is_fatal(error: &sqlx::Error) -> bool;
-}
-
-/// A process of a database server.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Backend {
-    /// Distinguishes this server from the one that replaces it.
-    pub(crate) server_start: i64,
-    pub(crate) process_id: i32,
 }
 
 /// The limits of a pool.
@@ -97,6 +93,8 @@ pub(crate) struct Limits {
     pub(crate) deadline: Duration,
     /// How long a statement may outlive its caller before its connection is closed.
     pub(crate) drain_within: Duration,
+    /// Whether a late statement is checked for a lost connection, which costs a login.
+    pub(crate) checks_for_loss: bool,
 }
 
 /// Counts the failures of a server. All its pools share it, and reuse only connections that were
@@ -109,6 +107,7 @@ pub(crate) struct Pool<C: Connector> {
     connector: C,
     limits: Limits,
     generation: Arc<Generation>,
+    activities: Activities,
     deadlines: Deadlines,
     idle: Mutex<Vec<Open<C::Session>>>,
     permits: Arc<Semaphore>,
@@ -157,10 +156,16 @@ impl Generation {
 }
 
 impl<C: Connector> Pool<C> {
-    pub(crate) fn new(connector: C, limits: Limits, generation: Arc<Generation>) -> Arc<Self> {
+    fn new(
+        connector: C,
+        limits: Limits,
+        generation: Arc<Generation>,
+        activities: Activities,
+    ) -> Arc<Self> {
         Arc::new(Self {
             connector,
             generation,
+            activities,
             deadlines: Deadlines::new(limits.deadline),
             idle: Mutex::default(),
             permits: Arc::new(Semaphore::new(limits.size as usize)),
@@ -237,35 +242,59 @@ impl<C: Connector> Pool<C> {
     }
 
     /// Boxed, so that the rare call does not enlarge the future of every statement.
-    fn is_waiting(&self, backend: Option<Backend>) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            match backend {
-                Some(backend) => self.connector.is_waiting(backend).await,
-                None => false,
-            }
-        })
+    fn activity(self: &Arc<Self>, backend: Backend) -> BoxFuture<'_, Activity> {
+        let pool = self.clone();
+        let read = Box::pin(async move {
+            let mut session = pool.connector.connect().await.ok()?;
+            let reader = C::backend(&session);
+            let busy = C::busy_backends(&mut session).await.ok()?;
+            C::close(session).await;
+            Some(Snapshot { reader, busy })
+        });
+        Box::pin(self.activities.of(backend, read))
+    }
+
+    async fn is_waiting(self: &Arc<Self>, backend: Backend) -> bool {
+        self.activity(backend).await == Activity::Waiting
+    }
+
+    async fn unless_lost<T>(
+        self: &Arc<Self>,
+        backend: Backend,
+        statement: Pin<&mut impl Future<Output = sqlx::Result<T>>>,
+    ) -> sqlx::Result<T> {
+        if self.limits.checks_for_loss {
+            loss::unless_lost(statement, || self.activity(backend)).await
+        } else {
+            statement.await
+        }
     }
 
     /// Makes a connection reusable that its caller left in a statement or a transaction.
-    async fn clean(&self, mut open: Open<C::Session>, state: State) {
+    async fn clean(self: &Arc<Self>, mut open: Open<C::Session>, state: State) {
         let (session, limits) = (&mut open.session, &self.limits);
-        let backend = C::backend(session).filter(|_| limits.drain_within >= limits.deadline);
+        let backend = C::backend(session);
+        let may_finish = limits.deadline <= limits.drain_within;
         let cleaned = match state {
             State::Running => {
-                let mut drained = pin!(self.connector.drain(session));
-                let is_waiting = || self.is_waiting(backend);
+                let drained = pin!(self.connector.drain(session));
+                let mut drained = pin!(self.unless_lost(backend, drained));
+                let is_waiting = || async { may_finish && self.is_waiting(backend).await };
                 match while_waiting(limits.drain_within, drained.as_mut(), is_waiting).await {
                     Ok(output) => Ok(output),
                     Err(since) => timeout_at(since + limits.drain_within, drained).await,
                 }
             }
-            _ => timeout(ROLL_BACK_WITHIN, C::roll_back(session)).await,
+            _ => {
+                let rolled_back = pin!(C::roll_back(session));
+                timeout(ROLL_BACK_WITHIN, self.unless_lost(backend, rolled_back)).await
+            }
         };
         let has_failed = match cleaned {
             Ok(Ok(())) => return self.idle.lock().push(open),
             Ok(Err(error)) => C::is_fatal(&error),
             // A statement that is cut short says nothing about the server.
-            Err(_) => limits.drain_within >= limits.deadline,
+            Err(_) => may_finish,
         };
         if has_failed {
             self.generation.retire(open.generation);
@@ -296,7 +325,8 @@ impl<C: Connector> Connection<C> {
         self.state = State::Running;
         let is_retired = || generation != pool.generation.current();
         let backend = C::backend(&open.session);
-        let mut statement = pin!(statement(&mut open.session));
+        let statement = pin!(statement(&mut open.session));
+        let mut statement = pin!(pool.unless_lost(backend, statement));
         let is_waiting = || pool.is_waiting(backend);
         let result = match while_waiting(pool.limits.deadline, statement.as_mut(), is_waiting).await
         {

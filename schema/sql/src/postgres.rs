@@ -59,7 +59,6 @@ mod tls;
 #[path = "plain/visibility.rs"]
 mod visibility;
 mod visibility_write;
-mod waits;
 
 use database::Database;
 use lookups::Lookups;

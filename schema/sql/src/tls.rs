@@ -12,6 +12,7 @@ use std::{
 };
 
 use certs::ServerVerifier;
+use cluster_runtime::network::{Duplex, Socket};
 use rustls::{
     ClientConfig, InconsistentKeys,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
@@ -19,7 +20,7 @@ use rustls::{
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::{TcpStream, UnixListener, UnixStream},
+    net::{UnixListener, UnixStream},
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
@@ -47,8 +48,8 @@ impl PrivateRoots {
     pub(crate) async fn handshake(
         &self,
         host: &str,
-        tcp: TcpStream,
-    ) -> sqlx::Result<TlsStream<TcpStream>> {
+        tcp: Socket,
+    ) -> sqlx::Result<TlsStream<Socket>> {
         let name = ServerName::try_from(host.to_owned()).map_err(tls_error)?;
         let connector = TlsConnector::from(Arc::new(self.config().await?));
         Ok(connector.connect(name, tcp).await?)
@@ -162,7 +163,7 @@ impl Drop for Listener {
 }
 
 /// Copies in both directions, and closes both streams as soon as one ends.
-pub(crate) async fn relay(mut local: UnixStream, remote: TlsStream<TcpStream>) -> io::Result<()> {
+pub(crate) async fn relay(mut local: UnixStream, remote: impl Duplex) -> io::Result<()> {
     let (from_driver, to_driver) = local.split();
     let (from_server, to_server) = tokio::io::split(remote);
     tokio::select! {

@@ -1,11 +1,17 @@
 //! Pooling and limits. The tests of `cluster-rpc` cover the kinds of proxy.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use cluster_runtime::network::SystemNetwork;
+use futures::future::try_join_all;
 use http::Request;
 use schema_http::{Proxies, RESPONSE_BYTES_MAX, WebClient, is_too_large};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    time::timeout,
+};
 
 use crate::mock::{Mock, client};
 
@@ -53,4 +59,39 @@ async fn only_a_store_may_exceed_the_size_limit() {
         .call(of_size(RESPONSE_BYTES_MAX + 1))
         .await
         .unwrap();
+}
+
+#[tokio::test]
+async fn a_silent_connection_to_a_store_retires_the_idle_ones() {
+    const CONNECTIONS: usize = 3;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let web = client();
+    let accept = async || listener.accept().await.unwrap().0;
+    let respond = async |socket: &mut TcpStream| {
+        assert_ne!(socket.read(&mut [0; 1024]).await.unwrap(), 0);
+        let response = b"HTTP/1.1 204 No Content\r\n\r\n";
+        socket.write_all(response).await.unwrap();
+    };
+    let fill_pool = async {
+        let mut sockets = Vec::new();
+        for _ in 0..CONNECTIONS {
+            sockets.push(accept().await);
+        }
+        for socket in &mut sockets {
+            respond(socket).await;
+        }
+        sockets
+    };
+    let calls = try_join_all((0..CONNECTIONS).map(|_| web.call(get(&url))));
+    let (responses, _silent) = tokio::join!(calls, fill_pool);
+    responses.unwrap();
+
+    let lost = timeout(Duration::from_millis(2_500), web.call(get(&url))).await;
+    lost.expect_err("the call continues, since the store may be slow");
+    let serve_new_connection = async {
+        respond(&mut accept().await).await;
+        Ok(())
+    };
+    tokio::try_join!(web.call(get(&url)), serve_new_connection).unwrap();
 }

@@ -1,9 +1,12 @@
 //! The hosts of a datastore: how to connect to its primary, and why that failed.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use schema_store::StoreError;
-use sqlx::{AssertSqlSafe, ConnectOptions as _, MySqlConnection, mysql::MySqlConnectOptions};
+use sqlx::{
+    AssertSqlSafe, ConnectOptions as _, Either, MySqlConnection, Row as _,
+    mysql::MySqlConnectOptions,
+};
 use tokio::time::timeout;
 
 use super::{
@@ -13,10 +16,14 @@ use super::{
 };
 use crate::{
     options::ServerOptions,
-    pool::{self, CANCEL_AFTER, Primary, Purpose},
+    pool::{self, Activity, Backend, CANCEL_AFTER, Primary, Purpose},
 };
 
 const DEFAULT_PORT: u16 = 3306;
+
+/// A user needs no privilege to list its own connections.
+const BUSY_BACKENDS: &str = "SELECT CAST(id AS SIGNED) FROM information_schema.processlist
+    WHERE command <> 'Sleep' OR state <> ''";
 
 /// A database on one host, or on the primary among several.
 pub(super) struct Server {
@@ -166,12 +173,25 @@ impl pool::Connector for Connector {
         if self.purpose == Purpose::VisibilityQueries
             && timeout(CANCEL_AFTER, session.finish()).await.is_err()
         {
-            self.server.cancel(&session.server, session.id).await;
+            self.server
+                .cancel(&session.server, session.backend.id)
+                .await;
         }
         match session.finish().await {
             Ok(_) | Err(sqlx::Error::Database(_)) => Self::roll_back(session).await,
             Err(broken) => Err(broken),
         }
+    }
+
+    fn backend(session: &Session) -> Backend {
+        session.backend
+    }
+
+    async fn busy_backends(session: &mut Session) -> sqlx::Result<BTreeMap<i64, Activity>> {
+        let response = session.send(BUSY_BACKENDS).await?;
+        let rows = response.into_iter().filter_map(Either::right);
+        rows.map(|row| Ok((row.try_get(0)?, Activity::Running)))
+            .collect()
     }
 
     async fn close(session: Session) {

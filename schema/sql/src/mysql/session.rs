@@ -1,6 +1,10 @@
 //! One connection: checks its server, applies the required settings, and survives cancellation.
 
-use std::{collections::BTreeMap, io};
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash, Hasher},
+    io,
+};
 
 use futures::{TryStreamExt, future::BoxFuture};
 use sqlx::{
@@ -9,7 +13,7 @@ use sqlx::{
 };
 
 use crate::{
-    pool::{Purpose, QUERY_WITHIN},
+    pool::{Backend, Purpose, QUERY_WITHIN},
     text::Text,
 };
 
@@ -24,7 +28,7 @@ const REQUIRED: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
 
 const VARIABLES: &str = "SHOW VARIABLES WHERE Variable_name IN ('version', 'server_uuid',
     'server_id', 'read_only', 'innodb_read_only', 'innodb_flush_log_at_trx_commit', 'log_bin',
-    'sync_binlog', 'binlog_format', 'max_allowed_packet', 'innodb_page_size')";
+    'sync_binlog', 'binlog_format', 'max_allowed_packet', 'innodb_page_size', 'hostname', 'port')";
 
 /// The results and rows of all statements of one round trip.
 pub(super) type Response = Vec<Either<MySqlQueryResult, MySqlRow>>;
@@ -37,8 +41,8 @@ pub(crate) struct Session {
     running: Option<BoxFuture<'static, (MySqlConnection, sqlx::Result<Response>)>>,
     /// Distinguishes the server from its replicas.
     pub(super) server: String,
-    /// The server's id of this connection.
-    pub(super) id: i64,
+    /// Has the server's id of this connection.
+    pub(super) backend: Backend,
     /// The server's `max_allowed_packet`.
     pub(super) packet_bytes_max: usize,
 }
@@ -93,11 +97,19 @@ impl Session {
         } else {
             "server_uuid"
         };
+        // The nodes of a Galera cluster can have the same `server_id`.
+        let mut instance = DefaultHasher::new();
+        for name in [identity, "hostname", "port"] {
+            variables.text(name).hash(&mut instance);
+        }
         Ok(Self {
             conn: Some(conn),
             running: None,
             server: variables.text(identity).to_owned(),
-            id: rows.first().ok_or(sqlx::Error::RowNotFound)?.try_get(0)?,
+            backend: Backend {
+                server: instance.finish().cast_signed(),
+                id: rows.first().ok_or(sqlx::Error::RowNotFound)?.try_get(0)?,
+            },
             packet_bytes_max: variables.number("max_allowed_packet"),
         })
     }

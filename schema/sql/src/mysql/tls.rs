@@ -3,22 +3,27 @@
 //! With private CAs, the driver logs in through a relay and does not know of the encryption (see
 //! [`crate::tls`]). The relay therefore handles the two steps of the login that depend on it.
 
-use std::io;
+use std::{io, path::Path};
 
+use cluster_runtime::network::Socket;
+use futures::FutureExt;
 use sqlx::{
     ConnectOptions as _, MySqlConnection,
     mysql::{MySqlConnectOptions, MySqlSslMode},
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::{TcpStream, UnixStream},
+    net::UnixStream,
 };
 
 use crate::{
+    addresses,
     options::{Pem, ServerTls, TlsMode},
     tls::{Listener, PrivateRoots, relay, tls_error},
 };
 
+/// The name of a relay's socket.
+const SOCKET_FILE: &str = "mysql";
 /// The first byte of the packets that end a login.
 const OK: u8 = 0x00;
 const ERROR: u8 = 0xff;
@@ -37,7 +42,7 @@ pub(super) async fn connect(
     password: &str,
 ) -> sqlx::Result<MySqlConnection> {
     let Some(roots) = tls.root_ca.clone() else {
-        return with_driver_tls(options, tls).connect().await;
+        return connect_with_driver(&with_driver_tls(options, tls)).await;
     };
     let roots = PrivateRoots {
         roots: Some(roots),
@@ -45,12 +50,11 @@ pub(super) async fn connect(
         checks_name: tls.mode == TlsMode::VerifiedHost,
     };
     let (host, password) = (options.get_host().to_owned(), password.to_owned());
-    let tcp = TcpStream::connect((host.as_str(), options.get_port())).await?;
-    tcp.set_nodelay(true)?;
-    let listener = Listener::bind("mysql")?;
+    let tcp = addresses::connect(&host, options.get_port()).await?;
+    let listener = Listener::bind(SOCKET_FILE)?;
     let options = options
         .ssl_mode(MySqlSslMode::Disabled)
-        .socket(listener.directory.join("mysql"));
+        .socket(listener.directory.join(SOCKET_FILE));
     let relay = |local| async move {
         let relayed = relay_session(local, tcp, &roots, &host, &password).await;
         relayed.map_err(|error| match error {
@@ -59,6 +63,19 @@ pub(super) async fn connect(
         })
     };
     listener.serve(options.connect(), relay).await
+}
+
+async fn connect_with_driver(options: &MySqlConnectOptions) -> sqlx::Result<MySqlConnection> {
+    let direct = options.connect().boxed();
+    if options.get_socket().is_some() {
+        return direct.await;
+    }
+    let alternative = addresses::connect_if_several(options.get_host(), options.get_port());
+    let relayed = |directory: &Path| {
+        let options = options.clone().socket(directory.join(SOCKET_FILE));
+        async move { options.connect().await }
+    };
+    addresses::log_in(direct, alternative, SOCKET_FILE, relayed).await
 }
 
 fn with_driver_tls(mut options: MySqlConnectOptions, tls: &ServerTls) -> MySqlConnectOptions {
@@ -83,7 +100,7 @@ fn with_driver_tls(mut options: MySqlConnectOptions, tls: &ServerTls) -> MySqlCo
 
 async fn relay_session(
     mut local: UnixStream,
-    mut tcp: TcpStream,
+    mut tcp: Socket,
     roots: &PrivateRoots,
     host: &str,
     password: &str,

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use schema_store::StoreError;
 use tokio::time::timeout;
 
-use super::{Connector, Generation, Pool, Purpose, Timeline, dial, reason};
+use super::{Activities, Connector, Generation, Pool, Purpose, Timeline, dial, reason};
 use crate::{options::ServerOptions, password::RefreshedPassword};
 
 /// How long the other hosts have to report a later timeline.
@@ -25,6 +25,7 @@ pub(crate) struct Primary {
     last: Mutex<Choice>,
     password: Option<RefreshedPassword>,
     generation: Arc<Generation>,
+    activities: Activities,
     lifetime: Option<Duration>,
 }
 
@@ -48,6 +49,7 @@ impl Primary {
             last: Mutex::default(),
             password: source.map(|source| RefreshedPassword::new(source, options.password.clone())),
             generation: Arc::default(),
+            activities: Activities::default(),
             lifetime: options.connection_lifetime,
         }
     }
@@ -63,7 +65,12 @@ impl Primary {
         if !C::CLOSING_CANCELS {
             limits.drain_within = limits.deadline;
         }
-        Pool::new(connector, limits, self.generation.clone())
+        Pool::new(
+            connector,
+            limits,
+            self.generation.clone(),
+            self.activities.clone(),
+        )
     }
 
     /// Returns a session that `attempt` opens on the primary. `attempt` receives the index of a

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Limits;
 
-/// The initial deadline of most statements. Recovery from silent connections can take two of these
+/// The initial deadline of most statements. Recovery from a silent server can take two of these
 /// in a row, and has to stay below ten seconds.
 const STATEMENT_WITHIN: Duration = Duration::from_secs(4);
 /// The initial deadline of lists, counts and schema checks.
@@ -41,6 +41,8 @@ impl Purpose {
             lifetime,
             deadline,
             drain_within,
+            // The other statements often take seconds on a healthy server.
+            checks_for_loss: matches!(self, Self::General | Self::Lookups),
         }
     }
 }

@@ -171,7 +171,7 @@ async fn begin(session: &mut Session) -> sqlx::Result<()> {
     };
     let row = session.conn.fetch_one(pooler.begin.clone()).await?;
     let backend: i32 = row.try_get(0)?;
-    session.backend.process_id = backend;
+    session.backend.id = backend.into();
     // On another backend, a statement's name could belong to a different statement.
     match pooler.required_backend {
         Some(required) if required != backend => Err(unsupported_pooler()),

@@ -1,6 +1,7 @@
 //! The hosts of a datastore: how to connect to its primary, and why that failed.
 
 use std::{
+    collections::BTreeMap,
     io,
     sync::{
         Arc,
@@ -10,7 +11,7 @@ use std::{
 
 use schema_store::StoreError;
 use sqlx::{
-    ConnectOptions as _, Connection as _, Executor as _, PgConnection,
+    ConnectOptions as _, Connection as _, Executor as _, PgConnection, Row as _,
     postgres::{PgConnectOptions, PgSslMode},
 };
 
@@ -18,13 +19,18 @@ use super::{
     code, is_in_doubt,
     session::{POOLER_UNSUPPORTED, STARTUP, Session, Unusable, is_pooler_error},
     timeline, tls,
-    waits::Waits,
 };
 use crate::{
     options::{Pem, ServerOptions as Options, TlsMode},
-    pool::{self, Backend, Primary, Purpose},
+    pool::{self, Activity, Backend, Primary, Purpose},
     tls::PrivateRoots,
 };
+
+/// Lists the backends that do not wait for a statement, and whether each waits for a lock or a
+/// commit. PostgreSQL 17 changed the case of the event names.
+const BUSY_BACKENDS: &str = "SELECT pid::BIGINT,
+    (wait_event_type = 'Lock' OR lower(wait_event) IN ('syncrep', 'walsync', 'walwrite')) IS TRUE
+    FROM pg_stat_activity WHERE (state LIKE 'idle%' AND wait_event = 'ClientRead') IS NOT TRUE";
 
 /// A database on one host, or on the primary among several.
 pub(super) struct Server {
@@ -34,7 +40,6 @@ pub(super) struct Server {
     hosts: Vec<Host>,
     private_roots: Option<PrivateRoots>,
     settings: Vec<(String, String)>,
-    waits: Waits,
 }
 
 /// Opens the sessions of one pool.
@@ -69,7 +74,6 @@ impl Server {
             hosts,
             private_roots: tls::private_roots(&options.tls, base.get_ssl_mode()),
             settings,
-            waits: Waits::default(),
         }))
     }
 
@@ -112,8 +116,9 @@ impl Server {
 
     async fn open(&self, options: PgConnectOptions) -> sqlx::Result<PgConnection> {
         match &self.private_roots {
-            Some(roots) if options.get_socket().is_none() => tls::connect(roots, options).await,
-            _ => options.connect().await,
+            _ if options.get_socket().is_some() => options.connect().await,
+            Some(roots) => tls::connect(roots, options).await,
+            None => tls::connect_with_driver(&options).await,
         }
     }
 }
@@ -137,13 +142,22 @@ impl pool::Connector for Connector {
         session.conn.execute(sql).await.map(drop)
     }
 
-    fn backend(session: &Session) -> Option<Backend> {
-        Some(session.backend)
+    fn backend(session: &Session) -> Backend {
+        session.backend
     }
 
-    async fn is_waiting(&self, backend: Backend) -> bool {
-        let connect = self.server.connect(Purpose::General);
-        self.server.waits.contains(backend, connect).await
+    async fn busy_backends(session: &mut Session) -> sqlx::Result<BTreeMap<i64, Activity>> {
+        let mut busy = BTreeMap::new();
+        for row in session.conn.fetch_all(BUSY_BACKENDS).await? {
+            let is_waiting: bool = row.try_get(1)?;
+            let activity = if is_waiting {
+                Activity::Waiting
+            } else {
+                Activity::Running
+            };
+            busy.insert(row.try_get(0)?, activity);
+        }
+        Ok(busy)
     }
 
     async fn close(session: Session) {

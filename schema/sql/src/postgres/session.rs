@@ -91,8 +91,8 @@ impl Session {
             (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::BIGINT";
         let facts = conn.fetch_one(facts).await?;
         let backend = Backend {
-            process_id: facts.try_get(2)?,
-            server_start: facts.try_get(3)?,
+            id: facts.try_get::<i32, _>(2)?.into(),
+            server: facts.try_get(3)?,
         };
         let (is_direct, is_read_only): (bool, bool) = (facts.try_get(0)?, facts.try_get(1)?);
         if is_read_only && purpose != Purpose::Inspection {

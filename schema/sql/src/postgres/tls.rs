@@ -1,17 +1,16 @@
 //! PostgreSQL's negotiation of TLS, for the handshakes that sqlx cannot do.
 
-use std::io::ErrorKind;
+use std::{io::ErrorKind, path::Path};
 
+use futures::FutureExt;
 use sqlx::{
     ConnectOptions as _, PgConnection,
     postgres::{PgConnectOptions, PgSslMode},
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::{
+    addresses,
     options::{Pem, ServerTls},
     tls::{Listener, PrivateRoots, relay, tls_error},
 };
@@ -43,7 +42,7 @@ pub(super) async fn connect(
 ) -> sqlx::Result<PgConnection> {
     if roots.roots.is_none() {
         // The driver needs no relay, but rejects X.509 v1 certificates and P-521 keys.
-        match options.connect().await {
+        match connect_with_driver(&options).await {
             Err(sqlx::Error::Tls(_)) => {}
             Err(sqlx::Error::Io(cause)) if cause.kind() == ErrorKind::InvalidData => {}
             connected => return connected,
@@ -51,8 +50,7 @@ pub(super) async fn connect(
     }
     let mode = options.get_ssl_mode();
     let options = options.ssl_mode(PgSslMode::Disable);
-    let mut tcp = TcpStream::connect((options.get_host(), options.get_port())).await?;
-    tcp.set_nodelay(true)?;
+    let mut tcp = addresses::connect(options.get_host(), options.get_port()).await?;
     tcp.write_all(&SSL_REQUEST).await?;
     match (tcp.read_u8().await?, mode) {
         (b'S', _) => {}
@@ -63,16 +61,36 @@ pub(super) async fn connect(
                 "PostgreSQL offers no TLS; connecting in plaintext although a CA is configured. \
                      Set sslmode to verify-full to prevent this"
             );
-            return options.connect().await;
+            return connect_with_driver(&options).await;
         }
         _ => return Err(tls_error("server does not support TLS")),
     }
     let remote = roots.handshake(options.get_host(), tcp).await?;
-    let listener = Listener::bind(&format!(".s.PGSQL.{}", options.get_port()))?;
+    let listener = Listener::bind(&socket_file(&options))?;
     let options = options.socket(&listener.directory);
     listener
         .serve(options.connect(), |local| relay(local, remote))
         .await
+}
+
+/// Connects to the TCP host of `options`, and leaves any TLS to sqlx.
+pub(super) async fn connect_with_driver(options: &PgConnectOptions) -> sqlx::Result<PgConnection> {
+    let alternative = addresses::connect_if_several(options.get_host(), options.get_port());
+    let relayed = |directory: &Path| {
+        let options = options.clone().socket(directory);
+        async move { options.connect().await }
+    };
+    addresses::log_in(
+        options.connect().boxed(),
+        alternative,
+        &socket_file(options),
+        relayed,
+    )
+    .await
+}
+
+fn socket_file(options: &PgConnectOptions) -> String {
+    format!(".s.PGSQL.{}", options.get_port())
 }
 
 fn from_env(name: &str) -> Option<Pem> {

@@ -146,7 +146,7 @@ async fn silent_connections_are_replaced(server: &Server) {
     relay.silence_open_connections();
     let (outcome, read) = tokio::join!(commit(fence, 2, "lost"), store.cluster.cluster_list());
     assert!(
-        matches!(outcome, Err(CommitError::Unknown(_))),
+        matches!(&outcome, Err(CommitError::Unknown(text)) if text.contains("connection was lost")),
         "{outcome:?}"
     );
     assert!(matches!(read, Err(StoreError::Unavailable(_))), "{read:?}");
@@ -165,6 +165,9 @@ async fn a_slow_statement_succeeds_on_a_retry(server: &Server) {
     for expected in [false, false, true] {
         let read = store.namespace.namespace_version().await;
         assert_eq!(read.is_ok(), expected, "{read:?}");
+        if let Err(error) = read {
+            assert!(error.to_string().contains("within 4 s"), "{error}");
+        }
     }
 }
 

@@ -29,6 +29,7 @@ async fn conforms_and_survives_failures() {
     failures::a_lost_response_is_an_unknown_outcome(&server).await;
     failures::an_error_in_any_statement_stores_nothing(&server).await;
     failures::a_vanished_client_releases_its_shard(&server).await;
+    failures::a_lost_connection_fails_before_the_deadline_of_a_slow_statement(&server).await;
     failures::an_abandoned_count_is_cancelled(&server).await;
     failures::a_read_only_primary_is_left(&mut server).await;
 }

@@ -86,6 +86,31 @@ pub(super) async fn a_vanished_client_releases_its_shard(server: &Mysqld) {
     .await;
 }
 
+pub(super) async fn a_lost_connection_fails_before_the_deadline_of_a_slow_statement(
+    server: &Mysqld,
+) {
+    let fence = acquire(&server.empty_store().await).await;
+    let relay = Relay::start(server.port).await;
+    let store = server.open(|o| o.port = relay.port).await;
+    let commit = |seq, id| store.execution.commit(creation(fence, seq, id));
+    store.cluster.cluster_list().await.expect("list");
+    commit(1, "before").await.expect("commit");
+
+    relay.silence_open_connections();
+    let lost = commit(2, "lost").await.expect_err("no response");
+    assert!(lost.to_string().contains("connection was lost"), "{lost}");
+    // The idle connections of all pools were retired too.
+    store.cluster.cluster_list().await.expect("list");
+    commit(2, "after").await.expect("commit");
+
+    let mut root = server.root("meridian").await.expect("connect");
+    let lock = root.execute("BEGIN; SELECT * FROM shard FOR UPDATE");
+    lock.await.expect("lock");
+    let slow = commit(3, "slow").await.expect_err("the shard is locked");
+    assert!(slow.to_string().contains("within 4 s"), "{slow}");
+    root.execute("ROLLBACK").await.expect("unlock");
+}
+
 pub(super) async fn an_abandoned_count_is_cancelled(server: &Mysqld) {
     let store = server.empty_store().await;
     let (namespace, all) = ("ns".into(), Query::default());
