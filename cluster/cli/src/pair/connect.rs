@@ -6,9 +6,12 @@ use std::{net::SocketAddr, process::ExitCode, time::Duration};
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::temporal::api::{
-    operatorservice::v1::AddOrUpdateRemoteClusterRequest,
-    workflowservice::v1::RegisterNamespaceRequest,
+use proto_messages::temporal::{
+    api::{
+        operatorservice::v1::AddOrUpdateRemoteClusterRequest,
+        workflowservice::v1::RegisterNamespaceRequest,
+    },
+    server::api::persistence::v1::ClusterMetadata,
 };
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
@@ -53,6 +56,8 @@ struct Member {
     name: String,
     /// The address for the other cluster to call.
     peer_address: String,
+    /// What the cluster reports about itself.
+    record: ClusterMetadata,
 }
 
 pub(super) async fn run(mut args: PairConnectArgs) -> anyhow::Result<ExitCode> {
@@ -89,29 +94,34 @@ impl Member {
         let name = clusters::current_name(&server).await?;
         let known = clusters::all(&server).await?;
         let own = known.into_iter().find(|c| c.cluster_name == name);
+        let record = own.unwrap_or_default();
         // Without `rpcAddress`, a cluster reports its listen address, which may be 0.0.0.0.
         let is_usable = |address: &String| match address.parse::<SocketAddr>() {
             Ok(address) => !address.ip().is_unspecified(),
             Err(_) => !address.is_empty(),
         };
-        let reported = own.map(|own| own.cluster_address).filter(is_usable);
+        let reported = Some(record.cluster_address.clone()).filter(is_usable);
         Ok(Self {
             peer_address: reported.unwrap_or_else(|| server.address().to_owned()),
             server,
             name,
+            record,
         })
     }
 
+    /// Registers `peer`, or updates its record if it has been rebuilt.
     async fn add_peer(&self, peer: &Self) -> anyhow::Result<()> {
         let known = clusters::all(&self.server).await?;
-        if known.iter().any(|c| c.cluster_name == peer.name) {
+        let stored = known.iter().find(|c| c.cluster_name == peer.name);
+        if stored.is_some_and(|stored| is_current(stored, &peer.record)) {
             tell!("{} is already registered in {}", peer.name, self.name);
             return Ok(());
         }
         let request = AddOrUpdateRemoteClusterRequest {
             frontend_address: peer.peer_address.clone(),
-            enable_remote_cluster_connection: true,
-            enable_replication: true,
+            // A cluster that an operator has paused stays paused.
+            enable_remote_cluster_connection: stored.is_none_or(|c| c.is_connection_enabled),
+            enable_replication: stored.is_none_or(|c| c.is_replication_enabled),
             ..Default::default()
         };
         let mut client = self.server.operator();
@@ -121,6 +131,14 @@ impl Member {
         tell!("connected {link}");
         Ok(())
     }
+}
+
+/// The addresses may differ, because an operator may have registered that of a proxy.
+fn is_current(stored: &ClusterMetadata, actual: &ClusterMetadata) -> bool {
+    stored.cluster_id == actual.cluster_id
+        && stored.history_shard_count == actual.history_shard_count
+        && stored.initial_failover_version == actual.initial_failover_version
+        && stored.failover_version_increment == actual.failover_version_increment
 }
 
 /// Returns whether either cluster has the namespace. Fails if it is not replicated to both.

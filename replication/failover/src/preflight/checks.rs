@@ -11,14 +11,15 @@ use super::{
     evidence::{Evidence, TARGET_DATABASE},
     finding::Finding,
     names::{
-        ACTIVE_CLUSTER, ARCHIVAL_BACKLOG, BACKFILL, LAG, REPLICATION_DLQ, RUNS, STREAMS,
-        TARGET_CLUSTER, TARGET_SERVICES, TARGET_VISIBILITY, TARGET_WORKER_SERVICE, TASK_DLQ,
-        WORKERS, WRITE_PAUSE,
+        ACTIVE_CLUSTER, ARCHIVAL_BACKLOG, BACKFILL, CLUSTER_RECORDS, LAG, REPLICATION_DLQ,
+        REVERSE_STREAMS, RUNS, STREAMS, TARGET_CLUSTER, TARGET_SERVICES, TARGET_VISIBILITY,
+        TARGET_WORKER_SERVICE, TASK_DLQ, WORKERS, WRITE_PAUSE,
     },
     verdict,
 };
 
 mod deployment;
+mod peers;
 mod replication;
 mod serving;
 
@@ -39,6 +40,8 @@ const CHECKS: &[(&str, Severity, Check)] = &[
     (LAG, Loss, replication::lag),
     (RUNS, Loss, replication::runs),
     (REPLICATION_DLQ, Warning, replication::dead_letters),
+    (CLUSTER_RECORDS, Warning, peers::cluster_records),
+    (REVERSE_STREAMS, Warning, peers::reverse_streams),
     (TASK_DLQ, Warning, deployment::dead_letters),
     (WORKERS, Warning, deployment::workers),
     ("certificates", Warning, deployment::certificates),

@@ -1,20 +1,27 @@
 //! What this cluster reports about itself. A fact that cannot be read affects only its own check.
 
-use std::{collections::BTreeMap, fmt::Display, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    sync::Arc,
+    time::Duration,
+};
 
 use cluster_probe::Probe;
 use cluster_runtime::settings::Published;
 use futures::{StreamExt, future::join_all, stream};
 use namespaces::{Namespace, rules::Endpoints};
 use proto_failover::meridian::failover::v1::{
-    CheckResult, ClusterFacts, Severity, TaskQueueFacts, Watermarks,
+    CheckResult, ClusterFacts, ClusterRecord, Severity, TaskQueueFacts, Watermarks,
 };
 use proto_ids::ClusterName;
 use proto_messages::{
     temporal::api::nexus::v1::{EndpointSpec, endpoint_target::Variant},
     time,
 };
-use proto_replication::meridian::replication::v1::DeadLetterStatus;
+use proto_replication::meridian::replication::v1::{
+    DeadLetterStatus, GetShardReplicationStatusRequest, ShardStatus,
+};
 use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
 use schema_store::StoreError;
 use tokio::time::{Instant, sleep};
@@ -23,7 +30,7 @@ use super::{
     durability::Standby,
     evidence::TARGET_DATABASE,
     finding::Finding,
-    names::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
+    names::{REPLICATION_DLQ, REVERSE_STREAMS, TASK_DLQ, WORKERS},
 };
 use crate::{context::FailoverDeps, records::fingerprint, watermark};
 
@@ -66,12 +73,13 @@ pub(crate) async fn collect(
     age_max: Duration,
 ) -> Vec<ClusterFacts> {
     let (probe, clusters) = (&deps.probe, &deps.cluster().clusters);
-    let (serving, queues, replication, tasks, watermarks, checks) = tokio::join!(
+    let (serving, queues, replication, tasks, watermarks, streams, checks) = tokio::join!(
         probe.confirmed_report(),
         patiently(probe, deps.polled_queues.all()),
         patiently(probe, replication_dead_letters(deps)),
         patiently(probe, task_dead_letters(deps)),
         patiently(probe, watermarks(deps, subjects)),
+        patiently(probe, reverse_streams(deps, subjects)),
         target_checks(deps, subjects, age_max),
     );
     let mut common = ClusterFacts {
@@ -89,6 +97,7 @@ pub(crate) async fn collect(
     });
     let queues = by_namespace(or_note(&mut common, WORKERS, queues));
     let replication = or_note(&mut common, REPLICATION_DLQ, replication.map(Some));
+    let streams = or_note(&mut common, REVERSE_STREAMS, streams);
     common.task_dead_letters = or_note(&mut common, TASK_DLQ, tasks);
     let (published, all_endpoints) = (deps.cluster().settings.published(), all_endpoints(deps));
     let archival_failures = deps.archival_failures.borrow();
@@ -120,6 +129,7 @@ pub(crate) async fn collect(
             };
             checks.extend(standby.check().filter(|_| *is_target));
             let stored = stored.filter(|_| *is_target && has_no_gap);
+            let pullers: &[ClusterName] = if *is_target { &namespace.clusters } else { &[] };
             ClusterFacts {
                 is_in_handover: namespace.pause.is_on(),
                 failover_version: Some(namespace.failover_version.get()),
@@ -142,10 +152,61 @@ pub(crate) async fn collect(
                 }),
                 archival_failure: (archival_failures.get(&namespace.id).cloned())
                     .unwrap_or_default(),
+                cluster_records: cluster_records(deps, namespace).collect(),
+                connected_shards: pullers
+                    .iter()
+                    .map(|name| {
+                        (
+                            name.to_string(),
+                            streams.get(name.as_str()).copied().unwrap_or(0),
+                        )
+                    })
+                    .collect(),
                 ..common.clone()
             }
         });
     facts.collect()
+}
+
+fn cluster_records(
+    deps: &FailoverDeps,
+    namespace: &Namespace,
+) -> impl Iterator<Item = (String, ClusterRecord)> {
+    namespace.clusters.iter().filter_map(|name| {
+        let known = deps.cluster().clusters.get(name)?;
+        let record = ClusterRecord {
+            database_id: known.database_id().to_owned(),
+            shard_count: known.shard_count,
+            initial_failover_version: known.initial_failover_version,
+            failover_version_increment: known.failover_version_increment,
+        };
+        Some((name.to_string(), record))
+    })
+}
+
+/// Reads the [`connected_shards`] of this cluster, if it is the target of any subject.
+async fn reverse_streams(
+    deps: &FailoverDeps,
+    subjects: &[Subject],
+) -> Result<BTreeMap<String, i32>, StoreError> {
+    if !subjects.iter().any(|(_, is_target)| *is_target) {
+        return Ok(BTreeMap::new());
+    }
+    let request = GetShardReplicationStatusRequest::default();
+    let status = deps.cluster().shards.get_shard_replication_status(request);
+    Ok(connected_shards(status.await.shards))
+}
+
+/// Counts the shards from which each remote cluster pulls.
+pub(crate) fn connected_shards(shards: Vec<ShardStatus>) -> BTreeMap<String, i32> {
+    let mut counts = BTreeMap::new();
+    for shard in shards {
+        let connected = shard.remotes.into_iter().filter(|remote| remote.connected);
+        for cluster in BTreeSet::from_iter(connected.map(|remote| remote.cluster)) {
+            *counts.entry(cluster).or_default() += 1;
+        }
+    }
+    counts
 }
 
 /// Waits for a slow read, but not for one that hangs with the rest of the cluster.

@@ -3,9 +3,11 @@
 pub(crate) const ACTIVE_CLUSTER: &str = "active-cluster";
 pub(crate) const ARCHIVAL_BACKLOG: &str = "archival-backlog";
 pub(crate) const BACKFILL: &str = "backfill";
+pub(crate) const CLUSTER_RECORDS: &str = "cluster-records";
 pub(crate) const DURABILITY: &str = "durability";
 pub(crate) const LAG: &str = "lag";
 pub(crate) const REPLICATION_DLQ: &str = "replication-dlq";
+pub(crate) const REVERSE_STREAMS: &str = "reverse-streams";
 pub(crate) const RUNS: &str = "runs";
 pub(crate) const STREAMS: &str = "streams";
 pub(crate) const TARGET_CLUSTER: &str = "target-cluster";

@@ -10,8 +10,9 @@ use proto_failover::meridian::failover::v1::{
 use super::{
     evidence::{Evidence, Side, TARGET_DATABASE},
     names::{
-        ACTIVE_CLUSTER, ARCHIVAL_BACKLOG, BACKFILL, LAG, REPLICATION_DLQ, RUNS, STREAMS,
-        TARGET_CLUSTER, TARGET_SERVICES, TARGET_VISIBILITY, TARGET_WORKER_SERVICE, WRITE_PAUSE,
+        ACTIVE_CLUSTER, ARCHIVAL_BACKLOG, BACKFILL, CLUSTER_RECORDS, LAG, REPLICATION_DLQ,
+        REVERSE_STREAMS, RUNS, STREAMS, TARGET_CLUSTER, TARGET_SERVICES, TARGET_VISIBILITY,
+        TARGET_WORKER_SERVICE, WRITE_PAUSE,
     },
 };
 
@@ -57,8 +58,11 @@ fn verdict(evidence: &Evidence, checks: &[CheckResult], is_strict: bool) -> Verd
 /// Returns the names of the checks for which strict mode refuses. While the active cluster is down,
 /// some results are always unknown, so only failures count.
 pub(crate) fn strict_failures<'a>(evidence: &Evidence, checks: &'a [CheckResult]) -> Vec<&'a str> {
+    let is_source_failing = evidence.source.serving().and_then(any_failure).is_some();
     let counts = |check: &&CheckResult| match check.status() {
         CheckStatus::Pass => false,
+        // A fault of the active cluster must not prevent leaving it.
+        CheckStatus::Fail if check.name == REVERSE_STREAMS => !is_source_failing,
         CheckStatus::Fail => true,
         CheckStatus::Unknown | CheckStatus::Unspecified => {
             evidence.source.probe.is_ok() && evidence.source.commit_outage().is_none()
@@ -115,6 +119,7 @@ fn main_reason(evidence: &Evidence, checks: &[CheckResult]) -> (ReadinessState, 
         (ActiveFailing, service(source, failure)),
         (Partial, failed(BACKFILL)),
         (Disconnected, failed(TARGET_WORKER_SERVICE)),
+        (Disconnected, failed(STREAMS).and(failed(CLUSTER_RECORDS))),
         (Disconnected, failed(STREAMS)),
         (Differs, failed(RUNS)),
         (DeadLetters, titled(REPLICATION_DLQ, "dead letters")),

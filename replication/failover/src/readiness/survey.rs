@@ -95,15 +95,7 @@ async fn progress(
         .shards
         .get_shard_replication_status(request)
         .await;
-    for shard in status.shards {
-        let connected = shard.remotes.into_iter().filter(|remote| remote.connected);
-        let mut clusters = Vec::from_iter(connected.map(|remote| remote.cluster));
-        clusters.sort_unstable();
-        clusters.dedup();
-        for cluster in clusters {
-            *progress.connected_shards.entry(cluster).or_default() += 1;
-        }
-    }
+    progress.connected_shards = facts::connected_shards(status.shards);
     for backlog in status.namespaces {
         let lag = time::duration_from_proto(backlog.lag.as_ref());
         let longest = progress

@@ -108,6 +108,59 @@ async fn drift_and_dead_letters_are_found_in_the_other_cluster() {
     stop([west, east]).await;
 }
 
+#[tokio::test]
+async fn a_pair_that_cannot_replicate_back_has_a_warning() {
+    simulate();
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    // Without its worker service, west pulls nothing.
+    let west = west.restart(|_| {}).await;
+    east.connect(&west).await;
+    until("only the way back fails", async || {
+        not_passed(&west).await.contains(&"reverse-streams".into())
+            && cli(&west, "preflight --to east").await.0 == 0
+    })
+    .await;
+    expect(&west, 0, "namespace switchover --to east --dry-run").await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn pair_connect_updates_the_record_of_a_rebuilt_cluster() {
+    simulate();
+    // For an unspecified address, the command registers the one that it has dialled.
+    let start = |name| {
+        start_with_worker(name, |config| {
+            config.cluster.rpc_address = "0.0.0.0:0".into()
+        })
+    };
+    let west = start("west").await;
+    let lost = start("east").await;
+    west.connect(&lost).await;
+    stop([lost]).await;
+
+    let east = start("east").await;
+    let (said, mut printed) = tokio::sync::mpsc::unbounded_channel();
+    let inside = Inside {
+        channel: west.channel.clone(),
+        others: [(east.address.clone(), east.channel.clone())].into(),
+        said,
+        now: Box::new(wall_time),
+    };
+    let line = format!(
+        "pair connect -n orders --address {} --also {}",
+        west.address, east.address
+    );
+    let code = run_inside(line.split(' ').map(str::to_owned), inside).await;
+    let printed = String::from_iter(std::iter::from_fn(|| printed.try_recv().ok()));
+    assert_eq!(code, ExitCode::SUCCESS, "{printed}");
+    assert!(printed.contains("connected west to east"), "{printed}");
+    until("every check passes", async || {
+        not_passed(&west).await.is_empty()
+    })
+    .await;
+    stop([west, east]).await;
+}
+
 fn now_ms() -> i64 {
     env().clock.now_millis()
 }

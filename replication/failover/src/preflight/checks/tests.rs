@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto_failover::meridian::failover::v1::{
-    CertificateFacts, CheckStatus, ClusterFacts, LossForecast,
+    CertificateFacts, CheckStatus, ClusterFacts, ClusterRecord, LossForecast,
     ReadinessState::{self, *},
     ServiceReport, ServingReport, ServingState, TaskQueueFacts, Verdict,
 };
@@ -23,6 +23,10 @@ fn can_commit(side: &Side) -> bool {
 }
 
 fn healthy() -> Evidence {
+    let record = ClusterRecord {
+        shard_count: 4,
+        ..Default::default()
+    };
     let side = |name: &str| Side {
         name: name.into(),
         probe: Ok(Reached {
@@ -49,6 +53,10 @@ fn healthy() -> Evidence {
                 name: "CN=server".into(),
                 expiry_time: Some(time::to_proto(Timestamp::from_millis(7 * 86_400_000))),
             }],
+            cluster_records: ["west", "east"]
+                .map(|name| (name.into(), record.clone()))
+                .into(),
+            connected_shards: [("west".into(), 4)].into(),
             settings: [("limit".into(), "1".into())].into(),
             nexus_endpoints: [("billing".into(), "1".into())].into(),
             ..Default::default()
@@ -78,6 +86,10 @@ fn healthy() -> Evidence {
 
 fn facts(side: &mut Side) -> &mut ClusterFacts {
     side.facts.as_mut().unwrap()
+}
+
+fn record<'a>(holder: &'a mut Side, of: &str) -> &'a mut ClusterRecord {
+    facts(holder).cluster_records.get_mut(of).unwrap()
 }
 
 fn observe(side: &mut Side, service: usize, state: ServingState) {
@@ -123,6 +135,11 @@ const FAULTS: &[Fault] = &[
     ("runs", Verdict::GoWithLoss, Differs, |e| e.forecast.comparison.as_mut().unwrap().lacking_runs = 1),
     ("replication-dlq", Verdict::Go, DeadLetters, |e| facts(&mut e.source).replication_dead_letters = 1),
     ("replication-dlq", Verdict::Go, DeadLetters, |e| facts(&mut e.target).replication_dead_letters = 1),
+    ("cluster-records", Verdict::Go, ReadinessState::Warning, |e| record(&mut e.source, "east").shard_count = 2),
+    ("cluster-records", Verdict::Go, ReadinessState::Warning, |e| record(&mut e.source, "east").database_id = "old".into()),
+    ("cluster-records", Verdict::Go, ReadinessState::Warning, |e| record(&mut e.target, "west").initial_failover_version = 3),
+    ("cluster-records", Verdict::Go, ReadinessState::Warning, |e| record(&mut e.target, "west").failover_version_increment = 100),
+    ("reverse-streams", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).connected_shards = [("west".into(), 3)].into()),
     ("task-dlq", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).task_dead_letters = 1),
     ("workers", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).task_queues[0].r#type = 2),
     ("workers", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).task_queues[0].deployment_name = "shop".into()),
@@ -196,6 +213,7 @@ fn a_fault_of_the_active_cluster_is_named_and_does_not_prevent_leaving_it() {
     ] {
         let mut evidence = healthy();
         observe(&mut evidence.source, service, observed);
+        facts(&mut evidence.target).connected_shards = [("west".into(), 0)].into();
         assert_eq!(judge(&evidence), (Verdict::Go, state));
         assert_eq!(report(&evidence, true).verdict(), Verdict::Go);
         assert!(can_commit(&evidence.source));
