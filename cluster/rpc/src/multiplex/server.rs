@@ -1,6 +1,6 @@
 //! The server's end of a link. Each call has its own task.
 
-use std::{pin::pin, sync::Arc};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cluster_runtime::CancellationToken;
@@ -21,6 +21,8 @@ use super::{
 pub(super) const CALLS_MAX: usize = 100_000;
 /// While more batches are unsent, the server reads no further call.
 const UNSENT_BATCHES_MAX: usize = 512;
+/// This long after a stop was announced, no new call of the client is in flight.
+const CLIENT_DRAINS_WITHIN: Duration = Duration::from_secs(2);
 
 /// The start of a call.
 pub(crate) struct Opening {
@@ -65,6 +67,9 @@ where
                 kind: Kind::Drain.into(),
                 ..Frame::default()
             });
+            // A client whose connection was lost silently would never close the link.
+            tokio::time::sleep(CLIENT_DRAINS_WITHIN).await;
+            link.drain();
             std::future::pending::<()>().await;
         };
         let error = tokio::select! {

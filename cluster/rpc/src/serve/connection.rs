@@ -41,6 +41,8 @@ use crate::{deadline, multiplex};
 
 /// Enough for the first bytes of a client; whatever reads more goes around it.
 const FIRST_BYTES: usize = 64;
+/// How long a client without a call has to read its last response when the process stops.
+const LEAVE_WITHIN: Duration = Duration::from_secs(3);
 
 /// State that all connections of a listener share.
 pub(super) struct Served {
@@ -162,6 +164,7 @@ impl Served {
         tokio::select! {
             biased;
             how = self.until_it_ends(serving, &connection, options) => how,
+            () = self.idle_while_stopping(&connection) => "stopping",
             how = connection.burden(options) => {
                 let listener = self.watched.listener;
                 self.refusals.say(|unsaid| {
@@ -169,6 +172,17 @@ impl Served {
                 });
                 how
             }
+        }
+    }
+
+    /// A client whose connection was lost silently never acknowledges the request to leave. Without
+    /// a call it has nothing to lose, and must not hold the process until its deadline.
+    async fn idle_while_stopping(&self, connection: &Connection) {
+        self.token.cancelled().await;
+        let mut wait = LEAVE_WITHIN;
+        while !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+            wait = LEAVE_WITHIN.saturating_sub(connection.idle().unwrap_or_default());
         }
     }
 
