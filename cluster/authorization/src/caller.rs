@@ -89,6 +89,7 @@ const READ_ONLY: [(&str, &[&str]); 2] = [
             "GetOperation",
             "GetPlan",
             "GetReadiness",
+            "GetStatus",
             "ListOperations",
             "ListPlans",
             "Preflight",

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand, ValueEnum, builder::NonEmptyStringValueParser};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use namespaces_keys::{Policy, Setting};
 use proto_failover::meridian::failover::v1::{
-    AutomaticState, GetAutomaticFailoverRequest, GetAutomaticFailoverResponse,
+    self as wire, AutomaticState, GetAutomaticFailoverRequest, GetAutomaticFailoverResponse,
 };
 use proto_ids::duration_argument;
 use proto_messages::temporal::api::{
@@ -109,10 +109,10 @@ struct Report {
 }
 
 #[derive(Serialize)]
-struct Problem {
+pub(crate) struct Problem {
     kind: String,
     cluster: String,
-    detail: String,
+    pub detail: String,
 }
 
 #[derive(Serialize)]
@@ -290,17 +290,22 @@ impl From<GetAutomaticFailoverResponse> for Report {
             policy: one.policy,
             detail: one.detail,
         });
-        let problems = response.problems.into_iter().map(|problem| Problem {
-            kind: output::enum_name(problem.kind().as_str_name(), "PROBLEM_KIND_"),
-            cluster: problem.cluster,
-            detail: problem.detail,
-        });
         Self {
-            problems: problems.collect(),
+            problems: response.problems.into_iter().map(Problem::from).collect(),
             cluster: response.cluster,
             witness: given(response.witness_address),
             witness_error: given(response.witness_error),
             namespaces: namespaces.collect(),
+        }
+    }
+}
+
+impl From<wire::Problem> for Problem {
+    fn from(problem: wire::Problem) -> Self {
+        Self {
+            kind: output::enum_name(problem.kind().as_str_name(), "PROBLEM_KIND_"),
+            cluster: problem.cluster,
+            detail: problem.detail,
         }
     }
 }

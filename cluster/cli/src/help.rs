@@ -12,6 +12,18 @@ Exit codes:
 
 Reference: docs/reference/failover.md";
 
+pub(crate) const OVERVIEW: &str = "\
+Examples:
+  meridian status --address east:7233
+  meridian status --watch
+
+Exit codes:
+  0  Every namespace has its configured protection
+  1  One has less, one of its standbys is not ready, or the request failed
+  4  The server at --address is unreachable
+
+Guide: docs/guides/status.md";
+
 pub(crate) const READINESS: &str = "\
 Examples:
   meridian readiness --address east:7233

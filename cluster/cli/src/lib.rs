@@ -33,6 +33,7 @@ mod migrate;
 mod namespaces;
 mod operations;
 mod output;
+mod overview;
 mod pair;
 mod plans;
 mod preflight;
@@ -42,6 +43,7 @@ mod replaced;
 mod status;
 mod verification;
 mod verify;
+mod watch;
 
 use std::process::ExitCode;
 
@@ -68,6 +70,12 @@ pub struct GlobalArgs {
 /// The commands.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
+    /// Show whether each namespace is protected as configured, and what to do if not.
+    ///
+    /// It also shows the clusters and their hosts, the witness, expiring certificates and the last
+    /// failover. Run it against any cluster that responds.
+    #[command(after_help = help::OVERVIEW)]
+    Status(overview::StatusArgs),
     /// List, describe, register and update namespaces, and change their active cluster.
     #[command(subcommand)]
     Namespace(namespaces::NamespaceCommand),
@@ -156,6 +164,7 @@ pub fn run(command: Command) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>
 
 async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
     match command {
+        Command::Status(args) => overview::run(args).await,
         Command::Namespace(command) => namespaces::run(command).await,
         Command::Preflight(args) => preflight::run(args).await,
         Command::Readiness(args) => readiness::run(args).await,

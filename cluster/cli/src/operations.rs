@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use proto_failover::meridian::failover::v1::{
-    GetOperationRequest, ListOperationsRequest, Operation,
+    GetOperationRequest, ListOperationsRequest, Operation, StartOperationRequest,
 };
 use serde::Serialize;
 
@@ -132,6 +132,15 @@ async fn show(mut args: OneArgs, id: String) -> anyhow::Result<()> {
     args.global.output.print(&record, OperationRecord::lines)
 }
 
+pub(crate) fn kind_name(request: &StartOperationRequest) -> String {
+    // The only dry runs that are stored are those of `auto enable --observe`.
+    let prefix = if request.dry_run { "observed_" } else { "" };
+    format!(
+        "{prefix}{}",
+        enum_name(request.kind().as_str_name(), "OPERATION_KIND_")
+    )
+}
+
 impl From<Operation> for OperationRecord {
     fn from(operation: Operation) -> Self {
         let outcome = enum_name(operation.outcome().as_str_name(), "OUTCOME_");
@@ -159,12 +168,7 @@ impl From<Operation> for OperationRecord {
             .and_then(|report| report.forecast.as_ref());
         Self {
             id: operation.id,
-            // The only dry runs that are stored are those of `auto enable --observe`.
-            kind: [
-                if request.dry_run { "observed_" } else { "" },
-                &enum_name(request.kind().as_str_name(), "OPERATION_KIND_"),
-            ]
-            .concat(),
+            kind: kind_name(&request),
             namespace: request.namespace,
             from: operation.source_cluster,
             to: request.target_cluster,

@@ -39,7 +39,7 @@ pub(crate) struct Readiness {
     pub to: Option<String>,
     pub is_ready: bool,
     verdict: String,
-    state: String,
+    pub state: String,
     cause: String,
     remedy: String,
     pub loss_window: Option<Window>,

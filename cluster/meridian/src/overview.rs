@@ -13,6 +13,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Failover",
         &[
+            "status",
             "namespace",
             "readiness",
             "preflight",

@@ -9,10 +9,10 @@ mod explain;
 mod heartbeat;
 pub(crate) mod member;
 mod metrics;
-mod problems;
 mod runner;
 pub(crate) mod standby;
 pub(crate) mod status;
+pub(crate) mod warning;
 
 use std::sync::Arc;
 

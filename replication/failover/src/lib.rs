@@ -33,6 +33,7 @@ mod records;
 mod retention;
 mod service;
 mod settings;
+mod status;
 pub mod watermark;
 pub mod webhook;
 

@@ -5,7 +5,7 @@
 //! So is the [`verdict`] that follows from their results.
 
 pub(crate) mod checks;
-mod durability;
+pub(crate) mod durability;
 pub(crate) mod evidence;
 pub(crate) mod facts;
 pub(crate) mod finding;

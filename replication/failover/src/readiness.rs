@@ -3,17 +3,18 @@
 //! Each cluster is called once, for its [`survey`]. The preflight checks then run on the same
 //! evidence as for one namespace, with stored verification results in place of a comparison.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use namespaces::{Namespace, SYSTEM_NAMESPACE};
 use proto_failover::meridian::failover::v1::{
-    GetReadinessResponse, LossForecast, NamespaceSurvey, Readiness, ReadinessState,
+    ClusterStatus, HostStatus, LossForecast, NamespaceSurvey, Readiness, ReadinessState,
     SurveyClusterRequest, Verdict,
 };
 use proto_ids::ClusterName;
 use proto_messages::time;
 use replication_peer::remotes;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use crate::{
@@ -22,6 +23,7 @@ use crate::{
     peer,
     preflight::{
         checks,
+        durability::is_guaranteed_by_both,
         evidence::{Evidence, Side, StoredResults, Streams},
         gather::CALL_TIMEOUT,
     },
@@ -30,21 +32,42 @@ use crate::{
 pub(crate) mod metrics;
 pub(crate) mod survey;
 
+/// For callers that wait as long as each call's own timeout allows.
+pub(crate) const PATIENT: Duration = Duration::from_secs(3_600);
+
+/// The verdicts, and what the clusters have reported about themselves.
+pub(crate) struct Assessment {
+    pub namespaces: Vec<Judged>,
+    pub clusters: Vec<ClusterStatus>,
+}
+
+/// A namespace as it was when the assessment began.
+pub(crate) struct Judged {
+    pub namespace: Arc<Namespace>,
+    /// One for each standby, or one without a standby if it is not replicated.
+    pub verdicts: Vec<Readiness>,
+    /// Whether both of its synchronous clusters report the guarantee.
+    pub is_guaranteed: bool,
+}
+
 /// One cluster's response.
 struct Surveyed {
     name: ClusterName,
     probe: Result<Reached, Status>,
     /// By namespace id.
     namespaces: Result<BTreeMap<String, NamespaceSurvey>, Status>,
+    hosts: Vec<HostStatus>,
     /// When the call began and ended, in milliseconds.
     call: (i64, i64),
 }
 
-/// Judges `only`, or else every namespace that this cluster has.
+/// Judges `only`, or else every namespace that this cluster has. A cluster that takes longer than
+/// `limit` counts as not responding.
 pub(crate) async fn assess(
     deps: &FailoverDeps,
     only: Option<Arc<Namespace>>,
-) -> GetReadinessResponse {
+    limit: Duration,
+) -> Assessment {
     let here = deps.cluster().clusters.current_name();
     let id = only.as_ref().map(|n| n.id.to_string()).unwrap_or_default();
     let mut namespaces = only.map_or_else(|| deps.services().registry.all(), |one| vec![one]);
@@ -55,31 +78,59 @@ pub(crate) async fn assess(
     let mut clusters = Vec::from_iter(replicated.flat_map(|n| &n.clusters));
     clusters.sort_unstable();
     clusters.dedup();
-    let calls = clusters.into_iter().map(|cluster| call(deps, cluster, &id));
+    let calls = clusters
+        .into_iter()
+        .map(|cluster| call(deps, cluster, &id, limit));
     let surveyed = join_all(Vec::from_iter(calls)).await;
-    let mut all = Vec::new();
-    for namespace in &namespaces {
-        let is_own =
-            |cluster: &&Surveyed| namespace.is_replicated() && namespace.lives_in(&cluster.name);
-        let (active, standbys): (Vec<_>, Vec<_>) = (surveyed.iter().filter(is_own))
-            .partition(|cluster| cluster.name == namespace.active_cluster);
-        let Some(active) = active.first() else {
-            all.push(not_replicated(namespace));
-            continue;
-        };
-        for standby in standbys {
-            let evidence = evidence(deps, namespace, active, standby);
-            all.extend(checks::report(&evidence, false).readiness);
-        }
-    }
-    GetReadinessResponse {
-        cluster: here.to_string(),
-        namespaces: all,
+    Assessment {
+        namespaces: namespaces
+            .into_iter()
+            .map(|namespace| judge(deps, namespace, &surveyed))
+            .collect(),
+        clusters: surveyed.iter().map(Surveyed::status).collect(),
     }
 }
 
-async fn call(deps: &FailoverDeps, cluster: &ClusterName, namespace_id: &str) -> Surveyed {
-    let probe = deps.cluster().monitor.reach(cluster).await;
+impl Assessment {
+    pub fn into_verdicts(self) -> Vec<Readiness> {
+        self.namespaces
+            .into_iter()
+            .flat_map(|judged| judged.verdicts)
+            .collect()
+    }
+}
+
+fn judge(deps: &FailoverDeps, namespace: Arc<Namespace>, surveyed: &[Surveyed]) -> Judged {
+    let is_own =
+        |cluster: &&Surveyed| namespace.is_replicated() && namespace.lives_in(&cluster.name);
+    let (active, standbys): (Vec<_>, Vec<_>) = (surveyed.iter().filter(is_own))
+        .partition(|cluster| cluster.name == namespace.active_cluster);
+    let mut verdicts = Vec::new();
+    let mut is_guaranteed = false;
+    if let Some(active) = active.first() {
+        for standby in standbys {
+            let evidence = evidence(deps, &namespace, active, standby);
+            is_guaranteed |= is_guaranteed_by_both(&evidence);
+            verdicts.extend(checks::report(&evidence, false).readiness);
+        }
+    } else {
+        verdicts.push(not_replicated(&namespace));
+    }
+    Judged {
+        namespace,
+        verdicts,
+        is_guaranteed,
+    }
+}
+
+async fn call(
+    deps: &FailoverDeps,
+    cluster: &ClusterName,
+    namespace_id: &str,
+    limit: Duration,
+) -> Surveyed {
+    let deadline = Instant::now() + limit;
+    let probe = peer::within(limit, cluster, deps.cluster().monitor.reach(cluster)).await;
     let before = deps.now().millis();
     let survey = async {
         let release = &probe.as_ref().map_err(Status::clone)?.release;
@@ -102,7 +153,17 @@ async fn call(deps: &FailoverDeps, cluster: &ClusterName, namespace_id: &str) ->
         let response = peer::within(CALL_TIMEOUT, cluster, client.survey_cluster(request)).await?;
         Ok(response.into_inner())
     };
-    let namespaces = survey.await.map(|survey| {
+    let survey = timeout_at(deadline, survey).await.unwrap_or_else(|_| {
+        Err(Status::unavailable(format!(
+            "cluster {cluster} did not finish its checks within {} s",
+            limit.as_secs_f64()
+        )))
+    });
+    let hosts = survey
+        .iter()
+        .flat_map(|survey| survey.hosts.clone())
+        .collect();
+    let namespaces = survey.map(|survey| {
         let all = survey.namespaces.into_iter();
         all.map(|one| (one.namespace_id.clone(), one)).collect()
     });
@@ -110,11 +171,34 @@ async fn call(deps: &FailoverDeps, cluster: &ClusterName, namespace_id: &str) ->
         name: cluster.clone(),
         probe,
         namespaces,
+        hosts,
         call: (before, deps.now().millis()),
     }
 }
 
 impl Surveyed {
+    fn status(&self) -> ClusterStatus {
+        let mut status = ClusterStatus {
+            name: self.name.to_string(),
+            hosts: self.hosts.clone(),
+            ..Default::default()
+        };
+        // These facts are the same for every namespace.
+        let facts = self
+            .namespaces
+            .as_ref()
+            .map(|all| all.values().find_map(|one| one.facts.as_ref()));
+        match facts {
+            Ok(Some(facts)) => {
+                status.serving.clone_from(&facts.serving);
+                status.certificates.clone_from(&facts.certificates);
+            }
+            Ok(None) => status.error = format!("{} has none of the namespaces yet", self.name),
+            Err(error) => error.message().clone_into(&mut status.error),
+        }
+        status
+    }
+
     fn of(&self, namespace: &Namespace) -> Result<&NamespaceSurvey, Status> {
         let all = self.namespaces.as_ref().map_err(Status::clone)?;
         let missing =

@@ -4,12 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use cluster_jobs::Jobs;
-use cluster_rpc::{
-    guard::{check_speaks_for, not_shared},
-    origin, status,
-};
+use cluster_rpc::{guard::check_speaks_for, origin, status};
 use cluster_runtime::Metrics;
-use namespaces::{Namespace, Refusal};
+use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::*;
 use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverService;
 use proto_ids::ClusterName;
@@ -19,7 +16,7 @@ use replication_peer::{dlq::unavailable, ledger, remotes};
 use tonic::{Request, Response, Status, codegen::BoxStream};
 
 use crate::{
-    automatic,
+    automatic::{self, status::READ_TIMEOUT, warning::Warnings},
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
     extension::switchover::SOURCE_VERSION_HEADER,
@@ -32,14 +29,13 @@ use crate::{
     preflight::{checks, facts, gather, stock_failover},
     readiness::{self, metrics::ReadinessMetrics},
     retention::{self, RetentionDeps},
+    status::{WAIT_DEFAULT, WAIT_MAX},
     watermark::source,
 };
 
-/// Makes `GetClusterFacts` return the facts of another cluster of the namespace.
-const CLUSTER_HEADER: &str = "meridian-cluster";
+mod access;
+
 const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
-/// After this time a forecast uses the cached namespace.
-const STORE_WAIT: Duration = Duration::from_millis(400);
 const PAGE_SIZE_MAX: usize = 50;
 const PLANS_PER_PAGE: usize = 20;
 const RUN_ID_BYTES_MAX: usize = 255;
@@ -101,82 +97,6 @@ impl Failovers {
             None => Ok(()),
         }
     }
-
-    /// Returns the cached namespace, if the caller may access it.
-    async fn namespace<T>(
-        &self,
-        request: &Request<T>,
-        name: &str,
-    ) -> Result<Arc<Namespace>, Status> {
-        let found = self.0.extension.named(request, name).await?;
-        found.ok_or_else(|| status::namespace_not_found(name))
-    }
-
-    /// Returns a namespace that this cluster shares with the calling `cluster`.
-    async fn shared_namespace<T>(
-        &self,
-        request: &Request<T>,
-        id: &str,
-        cluster: &str,
-    ) -> Result<Arc<Namespace>, Status> {
-        check_speaks_for(request.extensions(), cluster)?;
-        let namespace = self.0.extension.of_id(request, id).await?;
-        let namespace = namespace.ok_or_else(|| status::namespace_not_found(id))?;
-        match namespace.lives_in(&ClusterName::new(cluster)) {
-            true => Ok(namespace),
-            false => Err(not_shared(cluster, namespace.name.as_str())),
-        }
-    }
-
-    /// Returns the other cluster whose facts an operator requests, if any.
-    fn other_cluster<T>(
-        &self,
-        request: &Request<T>,
-        namespace: &Namespace,
-    ) -> Result<Option<ClusterName>, Status> {
-        let clusters = &self.0.cluster().clusters;
-        let Some(name) = request.metadata().get(CLUSTER_HEADER) else {
-            return Ok(None);
-        };
-        let name = ClusterName::new(String::from_utf8_lossy(name.as_encoded_bytes()));
-        if name == clusters.current_name() {
-            return Ok(None);
-        }
-        if self.0.extension.is_from_other_cluster(request) {
-            return Err(Status::permission_denied(
-                "a cluster may not request the facts of a third cluster",
-            ));
-        }
-        let known = clusters.get(&name).filter(|_| namespace.lives_in(&name));
-        match known.is_some_and(|known| peer::has_service(known.release.as_ref())) {
-            true => Ok(Some(name)),
-            false => Err(status::failed_precondition(format!(
-                "{name} is not a cluster of this namespace that runs Meridian 0.4.0 or later"
-            ))),
-        }
-    }
-
-    /// Reads the namespace from the store, because the cache may predate the last failover. A
-    /// forecast changes nothing, so it does without a store that hangs or fails.
-    async fn context<T>(
-        &self,
-        request: &Request<T>,
-        namespace: &str,
-        target: &str,
-        is_forecast: bool,
-    ) -> Result<MoveContext, Status> {
-        let cached = self.namespace(request, namespace).await?;
-        let read = self.0.cluster().manager.get(&cached.name);
-        let stored = match is_forecast {
-            true => match tokio::time::timeout(STORE_WAIT, read).await {
-                Ok(Err(Refusal::Store(_))) | Err(_) => Ok(cached.clone()),
-                Ok(stored) => stored,
-            },
-            false => read.await,
-        };
-        let stored = stored.map_err(FailoverError::from)?;
-        Ok(MoveContext::new(self.0.clone(), request, stored, target)?)
-    }
 }
 
 #[proto_async_impl::async_impl]
@@ -190,32 +110,70 @@ impl FailoverService for Failovers {
             .context(&request, &message.namespace, &message.target_cluster, true)
             .await?;
         context.check_target_is_standby()?;
-        let evidence = gather::with_comparison(&context).await;
-        let report = Some(checks::report(&evidence, message.strict));
-        Ok(Response::new(PreflightResponse { report }))
+        let automatic = self.0.automatic();
+        let (evidence, warnings) = tokio::join!(
+            gather::with_comparison(&context),
+            Warnings::read(&automatic, Some(context.namespace.clone()))
+        );
+        let mut report = checks::report(&evidence, message.strict);
+        warnings.add_to_report(&mut report);
+        Ok(Response::new(PreflightResponse {
+            report: Some(report),
+        }))
+    }
+
+    async fn get_status(
+        &self,
+        request: Request<GetStatusRequest>,
+    ) -> Result<Response<GetStatusResponse>, Status> {
+        let message = request.get_ref();
+        let wait = match message.wait.map(Duration::try_from) {
+            None => WAIT_DEFAULT,
+            Some(Ok(wait)) if !wait.is_zero() && wait <= WAIT_MAX => wait,
+            Some(_) => {
+                return Err(status::invalid_argument(
+                    "wait must be positive, and at most 10 s",
+                ));
+            }
+        };
+        let only = self.selected(&request, &message.namespace).await?;
+        Ok(Response::new(
+            crate::status::report(&self.0, only, wait).await,
+        ))
     }
 
     async fn get_readiness(
         &self,
         request: Request<GetReadinessRequest>,
     ) -> Result<Response<GetReadinessResponse>, Status> {
-        let only = match request.get_ref().namespace.as_str() {
-            "" => None,
-            name => Some(self.namespace(&request, name).await?),
-        };
-        Ok(Response::new(readiness::assess(&self.0, only).await))
+        let only = self
+            .selected(&request, &request.get_ref().namespace)
+            .await?;
+        let automatic = self.0.automatic();
+        let (assessment, warnings) = tokio::join!(
+            readiness::assess(&self.0, only.clone(), readiness::PATIENT),
+            Warnings::read(&automatic, only)
+        );
+        let mut namespaces = assessment.into_verdicts();
+        for readiness in &mut namespaces {
+            warnings.add_to(readiness);
+        }
+        let cluster = self.0.cluster().clusters.current_name().to_string();
+        Ok(Response::new(GetReadinessResponse {
+            cluster,
+            namespaces,
+        }))
     }
 
     async fn get_automatic_failover(
         &self,
         request: Request<GetAutomaticFailoverRequest>,
     ) -> Result<Response<GetAutomaticFailoverResponse>, Status> {
-        let only = match request.get_ref().namespace.as_str() {
-            "" => None,
-            name => Some(self.namespace(&request, name).await?),
-        };
+        let only = self
+            .selected(&request, &request.get_ref().namespace)
+            .await?;
         Ok(Response::new(
-            automatic::status::report(&self.0.automatic(), only).await,
+            automatic::status::report(&self.0.automatic(), only, READ_TIMEOUT).await,
         ))
     }
 

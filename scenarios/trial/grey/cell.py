@@ -53,7 +53,8 @@ class Status:
         return bool(self.report["cluster"] == self.report["namespaces"][0]["active"])
 
     def lines(self) -> list[str]:
-        return [*(problem["detail"] for problem in self.report.get("problems", [])), self.report["namespaces"][0]["detail"]]
+        [namespace] = self.report["namespaces"]
+        return [*(problem["detail"] for problem in self.report["problems"]), namespace["cause"] or "", namespace["automatic_detail"] or ""]
 
 
 class Cell:
@@ -158,7 +159,7 @@ class Cell:
             await asyncio.sleep(0.5)
             ready = await asyncio.gather(*(self.deployment.is_ready(host) for site in SITES for host in site.hosts))
             statuses = await asyncio.gather(*map(self._read_status, SITES))
-            return all(ready) and all(status is not None and status.report["namespaces"][0]["is_armed"] for status in statuses)
+            return all(ready) and all(status is not None and status.report["namespaces"][0]["automatic_state"] == "armed" for status in statuses)
 
         await until("every host is ready, and failover is armed", is_armed)
         return next(site for site in SITES if site.name == self.statuses[-1].report["namespaces"][0]["active"])

@@ -125,8 +125,8 @@ class Deployment:
         return json.loads(await succeed(self.binary, *self._arguments(site, words)))
 
     async def status(self, site: Site) -> Any:
-        """Returns the report of `meridian auto status`, or None if it has none."""
-        result = await command(self.binary, *self._arguments(site, "auto status"))
+        """Returns the report of `meridian status`, or None if it has none."""
+        result = await command(self.binary, *self._arguments(site, "status"))
         report = json.loads(result.stdout or "{}")
         return report if "namespaces" in report else None
 

@@ -1,41 +1,31 @@
 //! `meridian replication status --watch`: repeats the cheap part of the status until it is stopped.
 
-use std::{collections::BTreeSet, io::IsTerminal, process::ExitCode, time::Duration};
+use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 
 use anyhow::Context;
-use cluster_runtime::terminal::{counted, join_lines};
+use cluster_runtime::terminal::counted;
 use proto_replication::meridian::replication::v1::GetVerificationRequest;
 
 use super::{Status, summary, text};
 use crate::{
     GlobalArgs,
     connect::Server,
-    inside,
-    output::{self, Format},
     verification::{self, VerificationState},
 };
 
-const INTERVAL: Duration = Duration::from_secs(2);
 /// The server may wait 6 s for another cluster, and then 1 s for its verification results.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The verification results that fit a screen beside the streams.
 const RESULTS_SHOWN: usize = 10;
-const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
-/// Fails only if the first read fails. Later failures are shown, and the command keeps trying.
 pub(super) async fn run(global: GlobalArgs, streams_only: bool) -> anyhow::Result<ExitCode> {
     let server = global.connect.connect().await?;
-    let mut status = Ok(read(&server, streams_only).await?);
-    loop {
-        match (global.output, status) {
-            (Format::Json, Ok(status)) => inside::say_json(&serde_json::to_string(&status)?),
-            (Format::Json, Err(error)) => tell!("warning: {}", output::explain(&error)),
-            (Format::Text, Ok(status)) => draw(screen(status)),
-            (Format::Text, Err(error)) => draw(vec![output::explain(&error)]),
-        }
-        tokio::time::sleep(INTERVAL).await;
-        status = read(&server, streams_only).await;
-    }
+    crate::watch::repeat(
+        global.output,
+        async || read(&server, streams_only).await,
+        screen,
+    )
+    .await
 }
 
 async fn read(server: &Server, streams_only: bool) -> anyhow::Result<Status> {
@@ -85,15 +75,4 @@ fn screen(mut status: Status) -> Vec<String> {
         ));
     }
     lines
-}
-
-/// Replaces a terminal's content. Other output gets one block after another.
-fn draw(lines: Vec<String>) {
-    let now = output::moment(Some(&inside::now().into())).unwrap_or_default();
-    let heading = format!("{now}   every {} s; Ctrl-C stops", INTERVAL.as_secs());
-    let clear = match std::io::stdout().is_terminal() {
-        true => CLEAR_SCREEN,
-        false => "",
-    };
-    println!("{clear}{heading}\n\n{}\n", join_lines(lines));
 }

@@ -62,6 +62,7 @@ const DOCUMENTS: &[Document] = &[
     ("plan status",             "$",            "PlanRecord", "cluster/cli/src/plans/report.rs"),
     ("plan undo",               "$",            "PlanRecord", "cluster/cli/src/plans/report.rs"),
     ("preflight",                 "$",            "Preflight", "cluster/cli/src/preflight.rs"),
+    ("status",                    "$",            "Report", "cluster/cli/src/overview/report.rs"),
     ("readiness",                 "$[]",          "Readiness", "cluster/cli/src/readiness.rs"),
     ("replaced list",             "$[]",          "CopyHeader", "cluster/cli/src/replaced/read.rs"),
     ("replaced restore",          "$",            "CopyRestore", "cluster/cli/src/replaced/restore.rs"),

@@ -142,7 +142,7 @@ pub async fn call(to: &Channel, path: &str, token: Option<&str>, message: &[u8])
 }
 
 /// The RPCs of Meridian's own services that a system reader may call.
-pub const FOR_READERS: [&str; 14] = [
+pub const FOR_READERS: [&str; 15] = [
     "CheckCompleteness",
     "GetAutomaticFailover",
     "GetClusterFacts",
@@ -151,6 +151,7 @@ pub const FOR_READERS: [&str; 14] = [
     "GetOperation",
     "GetPlan",
     "GetReadiness",
+    "GetStatus",
     "GetReplicationStatus",
     "GetVerification",
     "ListOperations",

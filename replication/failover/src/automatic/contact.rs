@@ -50,7 +50,8 @@ impl Job for Contact {
             let calls = peers
                 .iter()
                 .map(|(peer, namespace)| cluster.monitor.observe_services(peer, namespace));
-            join_all(Vec::from_iter(calls)).await;
+            // The ping leaves a silent member of the witness, which a status has no time to do.
+            let _ = tokio::join!(join_all(Vec::from_iter(calls)), self.deps.witness.ping());
         }
         Next::Period(INTERVAL)
     }

@@ -1,9 +1,9 @@
 //! What the jobs and the status of automatic failover share.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use cluster_probe::Probe;
-use namespaces::Registry;
+use namespaces::{Namespace, Registry};
 use proto_ids::Timestamp;
 use replication_witness::Witness;
 use schema_store::record::RecordStore;
@@ -34,6 +34,15 @@ impl AutomaticDeps {
     /// The time in the unit of heartbeats.
     pub(super) fn now_seconds(&self) -> i64 {
         self.now().millis() / 1_000
+    }
+
+    /// Returns the names of the [`Self::members`], or only the name of `only` if it is one.
+    pub(super) fn member_names(&self, only: Option<&Namespace>) -> BTreeSet<String> {
+        let namespaces = self.members().into_iter().map(|member| member.namespace);
+        namespaces
+            .filter(|n| only.is_none_or(|only| only.id == n.id))
+            .map(|n| n.name.to_string())
+            .collect()
     }
 
     /// Returns the cached namespaces that fail over automatically to or from this cluster.

@@ -19,6 +19,7 @@ const KEY: &str = "own";
 
 /// The next attempt goes to another member of the witness, and follows a concurrent heartbeat.
 const STATUS_ATTEMPTS: usize = 3;
+const RECHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// An older heartbeat shows that no controller works, and its session may end before one does.
 const AGE_SECONDS_MAX: u64 = 5;
 
@@ -74,6 +75,14 @@ impl Reading {
         // The database first. A heartbeat between the two reads looks like a restore, but it also
         // fails the compare-and-set that would end the session.
         let own = OwnRecord::read(deps).await?;
+        Self::complete(deps, own, contact).await
+    }
+
+    async fn complete(
+        deps: &AutomaticDeps,
+        own: OwnRecord,
+        contact: Option<Contact>,
+    ) -> Result<Self, ReadingError> {
         let snapshot = deps.witness.snapshot().await?;
         let here = deps.cluster.clusters.current();
         let keys = HeartbeatKeys::current(deps);
@@ -101,9 +110,35 @@ impl Reading {
         let deadline = Instant::now() + limit;
         let mut last = Err(ReadingError::TimedOut);
         for _ in 0..STATUS_ATTEMPTS {
-            match timeout_at(deadline, Self::take(deps, None)).await {
+            let own = match timeout_at(deadline, OwnRecord::read(deps)).await {
+                Ok(Ok(own)) => own,
+                Ok(Err(error)) => {
+                    last = Err(error.into());
+                    continue;
+                }
+                Err(_) => break,
+            };
+            // Waiting for a witness that the controller cannot use would only delay this response,
+            // until the peer reports this cluster as silent.
+            let is_failing = !deps.members().is_empty()
+                && own
+                    .stored
+                    .as_ref()
+                    .is_some_and(|stored| stored.witness_error.is_some());
+            let until = if is_failing {
+                deadline.min(Instant::now() + RECHECK_TIMEOUT)
+            } else {
+                deadline
+            };
+            match timeout_at(until, Self::complete(deps, own, None)).await {
                 Ok(Ok(reading)) if reading.heartbeat().is_some() => return Ok(reading),
                 Ok(result) => last = result,
+                Err(_) if matches!(last, Err(ReadingError::TimedOut)) => {
+                    return Err(ReadingError::Witness(WitnessError::Unavailable {
+                        member: deps.witness.address(),
+                        cause: "it does not respond".to_owned(),
+                    }));
+                }
                 Err(_) => break,
             }
         }

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::{
     deps::{AutomaticDeps, RING_KEY},
-    status::Assessment,
+    status::{Assessment, READ_TIMEOUT},
 };
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -41,7 +41,7 @@ impl Job for StatusGauge {
             self.unarmed.set(0);
             return Next::WhenWoken;
         }
-        let assessment = Box::pin(Assessment::take(&self.deps, None)).await;
+        let assessment = Box::pin(Assessment::take(&self.deps, None, READ_TIMEOUT)).await;
         let unarmed = assessment.count_unarmed();
         self.unarmed.set(i64::try_from(unarmed).unwrap_or(i64::MAX));
         Next::After(INTERVAL)

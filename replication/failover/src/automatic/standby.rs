@@ -140,6 +140,7 @@ impl Verdicts {
         deps: &AutomaticDeps,
         standby: &ClusterName,
         only: Option<&NamespaceId>,
+        limit: Duration,
     ) -> Self {
         let request = remotes::request(SurveyClusterRequest {
             cluster_name: deps.cluster.clusters.current_name().to_string(),
@@ -158,7 +159,7 @@ impl Verdicts {
                 .map(|one| (one.namespace_id.clone(), one));
             Ok(by_id.collect())
         };
-        Self(peer::within(CALL_TIMEOUT, standby, call).await)
+        Self(peer::within(CALL_TIMEOUT.min(limit), standby, call).await)
     }
 
     /// Returns the verdict on a namespace that is active in this cluster.
@@ -244,5 +245,6 @@ pub(crate) async fn survey(
         });
     ClusterSurvey {
         namespaces: surveys.collect(),
+        hosts: Vec::new(),
     }
 }

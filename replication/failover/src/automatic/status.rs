@@ -10,7 +10,7 @@ use std::{
 use futures::future::join_all;
 use namespaces::{Namespace, Setting, SyncPhase};
 use proto_failover::meridian::failover::v1::{
-    AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse, ServingReport,
+    AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse, Problem, ServingReport,
 };
 use proto_ids::{
     ClusterName, NamespaceId,
@@ -18,18 +18,19 @@ use proto_ids::{
 };
 use proto_messages::time;
 use replication_witness_rules::{Obstacle, PeerCondition, armed_register};
+use tokio::time::Instant;
 
 use super::{
     deps::AutomaticDeps,
     explain,
     heartbeat::{Reading, ReadingError},
     member::Member,
-    problems,
     standby::{self, Protection, Verdicts},
 };
+use crate::status::problems;
 
 /// Long enough to skip two silent members of the witness.
-const READ_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The evidence of a status.
 pub(super) struct Assessment {
@@ -39,13 +40,15 @@ pub(super) struct Assessment {
     verdicts: BTreeMap<ClusterName, Verdicts>,
 }
 
-/// Reports on `only`, or else on every namespace that has automatic failover.
+/// Reports on `only`, or else on every namespace that has automatic failover. Waits up to `limit` for
+/// the witness and the standbys.
 pub(crate) async fn report(
     deps: &AutomaticDeps,
     only: Option<Arc<Namespace>>,
+    limit: Duration,
 ) -> GetAutomaticFailoverResponse {
     let id = only.as_ref().map(|namespace| &namespace.id);
-    let assessment = Box::pin(Assessment::take(deps, id)).await;
+    let assessment = Box::pin(Assessment::take(deps, id, limit)).await;
     let mut namespaces = Vec::from_iter(only);
     if namespaces.is_empty() {
         namespaces = deps.registry.all();
@@ -58,7 +61,7 @@ pub(crate) async fn report(
     };
     let peers = assessment.members.values().map(|member| &member.peer);
     GetAutomaticFailoverResponse {
-        problems: problems::list(deps, &peers.collect()),
+        problems: observed_problems(deps, &peers.collect()),
         cluster: deps.cluster.clusters.current_name().to_string(),
         witness_address: deps.witness.address(),
         witness_error: assessment.witness_error().unwrap_or_default(),
@@ -66,17 +69,39 @@ pub(crate) async fn report(
     }
 }
 
+/// Every frontend already observes both clusters, so this makes no call.
+fn observed_problems(deps: &AutomaticDeps, peers: &BTreeSet<&ClusterName>) -> Vec<Problem> {
+    if peers.is_empty() {
+        return Vec::new();
+    }
+    let here = deps.cluster.clusters.current_name();
+    let monitor = &deps.cluster.monitor;
+    let mut all = problems::of_cluster(&here, &deps.probe.report());
+    for peer in peers {
+        if let Some(report) = monitor.observed_services(peer) {
+            all.extend(problems::of_cluster(peer, &report));
+        }
+        all.extend(
+            monitor
+                .link_fault(peer)
+                .map(|fault| problems::of_link(&here, peer, &fault)),
+        );
+    }
+    all
+}
+
 impl Assessment {
-    pub async fn take(deps: &AutomaticDeps, only: Option<&NamespaceId>) -> Self {
-        let first = Self::gather(deps, only).await;
+    pub async fn take(deps: &AutomaticDeps, only: Option<&NamespaceId>, limit: Duration) -> Self {
+        let began = Instant::now();
+        let first = Self::gather(deps, only, limit).await;
         // A switchover during the calls leaves evidence from both sides of it, which would look
         // like a loss of protection.
         let has_moved = |member: &Member| {
             let now = deps.registry.by_id(&member.namespace.id);
             now.is_some_and(|now| now.failover_version != member.namespace.failover_version)
         };
-        if first.members.values().any(has_moved) {
-            return Self::gather(deps, only).await;
+        if first.members.values().any(has_moved) && began.elapsed() < limit / 2 {
+            return Self::gather(deps, only, limit / 2).await;
         }
         first
     }
@@ -89,7 +114,7 @@ impl Assessment {
             .count()
     }
 
-    async fn gather(deps: &AutomaticDeps, only: Option<&NamespaceId>) -> Self {
+    async fn gather(deps: &AutomaticDeps, only: Option<&NamespaceId>, limit: Duration) -> Self {
         let mut members = deps.members();
         members.retain(|member| only.is_none_or(|id| *id == member.namespace.id));
         // The standby of a cluster that is alone is probably down, and its verdict is not needed.
@@ -101,10 +126,10 @@ impl Assessment {
         let requests = Vec::from_iter(
             standbys
                 .iter()
-                .map(|name| Verdicts::request(deps, name, only)),
+                .map(|name| Verdicts::request(deps, name, only, limit)),
         );
         let (reading, verdicts) =
-            tokio::join!(Reading::for_status(deps, READ_TIMEOUT), join_all(requests));
+            tokio::join!(Reading::for_status(deps, limit), join_all(requests));
         Self {
             members: members
                 .into_iter()

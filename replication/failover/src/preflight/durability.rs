@@ -94,7 +94,7 @@ impl Standby<'_> {
 }
 
 /// Whether both clusters report, under one failover version, that the target confirms every write.
-pub(super) fn is_guaranteed_by_both(evidence: &Evidence) -> bool {
+pub(crate) fn is_guaranteed_by_both(evidence: &Evidence) -> bool {
     let (Ok(source), Ok(target)) = (&evidence.source.facts, &evidence.target.facts) else {
         return false;
     };

@@ -96,7 +96,9 @@ impl Job for ReadinessMetrics {
         let all = if self.clusters.remotes().is_empty() {
             Vec::new()
         } else {
-            super::assess(&self.service, None).await.namespaces
+            super::assess(&self.service, None, super::PATIENT)
+                .await
+                .into_verdicts()
         };
         let mut current = BTreeSet::new();
         for one in all

@@ -2,8 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use cluster_membership::{Membership, Role};
 use namespaces::Namespace;
-use proto_failover::meridian::failover::v1::{ClusterSurvey, NamespaceSurvey, StandbyProgress};
+use proto_failover::meridian::failover::v1::{
+    ClusterSurvey, HostStatus, NamespaceSurvey, StandbyProgress,
+};
 use proto_ids::ClusterName;
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
@@ -78,7 +81,30 @@ pub(crate) async fn take(
     });
     ClusterSurvey {
         namespaces: surveys.collect(),
+        hosts: if namespaces.is_empty() {
+            Vec::new()
+        } else {
+            hosts(&deps.membership)
+        },
     }
+}
+
+/// Lists the hosts in this cluster's rings.
+pub(crate) fn hosts(membership: &Membership) -> Vec<HostStatus> {
+    let mut services = BTreeMap::<_, Vec<_>>::new();
+    for role in Role::ALL {
+        for member in membership.ring(role).members() {
+            services
+                .entry(member.gossip)
+                .or_default()
+                .push(role.to_string());
+        }
+    }
+    let hosts = services.into_iter().map(|(address, services)| HostStatus {
+        address: address.to_string(),
+        services,
+    });
+    hosts.collect()
 }
 
 async fn progress(

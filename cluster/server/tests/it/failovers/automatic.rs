@@ -21,6 +21,8 @@ use schema_store::{
 use super::{clients::receive, *};
 use crate::cluster::stop;
 
+mod status;
+
 struct Sites {
     west: Cluster,
     east: Cluster,

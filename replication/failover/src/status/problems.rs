@@ -1,39 +1,21 @@
-//! Lists the faults behind a status. Every frontend already observes both clusters, so this makes no
-//! call, and works while the database or the peer does not.
+//! Describes the faults behind a status. Pure.
 
-use std::collections::BTreeSet;
+use cluster_runtime::terminal::counted;
+use proto_failover::meridian::failover::v1::{
+    CertificateFacts, Problem, ProblemKind, ServingReport,
+};
+use proto_ids::{ClusterName, Timestamp};
+use proto_messages::time;
 
-use proto_failover::meridian::failover::v1::{Problem, ProblemKind, ServingReport};
-use proto_ids::ClusterName;
-
-use super::deps::AutomaticDeps;
 use crate::{
     durability::STEADY_FOR,
     monitor::link::{LinkFault, WINDOW},
 };
 
-/// Returns the problems of this cluster, of these peers, and of the links to them.
-pub(super) fn list(deps: &AutomaticDeps, peers: &BTreeSet<&ClusterName>) -> Vec<Problem> {
-    if peers.is_empty() {
-        return Vec::new();
-    }
-    let here = deps.cluster.clusters.current_name();
-    let monitor = &deps.cluster.monitor;
-    let mut problems = of_cluster(&here, &deps.probe.report());
-    for peer in peers {
-        if let Some(report) = monitor.observed_services(peer) {
-            problems.extend(of_cluster(peer, &report));
-        }
-        problems.extend(
-            monitor
-                .link_fault(peer)
-                .map(|fault| of_link(&here, peer, &fault)),
-        );
-    }
-    problems
-}
+/// Earlier than preflight's warning, because a renewal takes planning.
+const CERTIFICATE_DAYS_MIN: u64 = 30;
 
-fn of_cluster(cluster: &ClusterName, report: &ServingReport) -> Vec<Problem> {
+pub(crate) fn of_cluster(cluster: &ClusterName, report: &ServingReport) -> Vec<Problem> {
     let services = report
         .services
         .iter()
@@ -53,7 +35,29 @@ fn of_cluster(cluster: &ClusterName, report: &ServingReport) -> Vec<Problem> {
         .collect()
 }
 
-fn of_link(here: &ClusterName, peer: &ClusterName, fault: &LinkFault) -> Problem {
+pub(super) fn of_certificate(
+    cluster: &ClusterName,
+    certificate: &CertificateFacts,
+    now: Timestamp,
+) -> Option<Problem> {
+    let left = time::from_proto(&certificate.expiry_time?).since(now);
+    let when = match left.as_secs() / 86_400 {
+        CERTIFICATE_DAYS_MIN.. => return None,
+        0 if left.is_zero() => "has expired".to_owned(),
+        0 => "expires within a day".to_owned(),
+        days => format!("expires in {}", counted(days, "day")),
+    };
+    Some(Problem {
+        kind: ProblemKind::Certificate.into(),
+        cluster: cluster.to_string(),
+        detail: format!(
+            "in {cluster}, the certificate {} {when}; renew it",
+            certificate.name
+        ),
+    })
+}
+
+pub(crate) fn of_link(here: &ClusterName, peer: &ClusterName, fault: &LinkFault) -> Problem {
     let link = format!("the link from {here} to {peer}");
     let detail = match fault {
         LinkFault::Silent { duration } => format!(

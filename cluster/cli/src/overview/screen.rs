@@ -1,0 +1,247 @@
+//! The text form of `meridian status`. Its length does not grow with the number of namespaces or hosts.
+
+use std::collections::BTreeMap;
+
+use cluster_runtime::terminal::counted;
+
+use super::report::{Cluster, Event, Namespace, Report};
+use crate::output;
+
+const GROUPS_SHOWN: usize = 8;
+const PROBLEMS_SHOWN: usize = 6;
+const NAMES_SHOWN: usize = 3;
+const SERVICE_COUNT: usize = 4;
+
+pub(super) fn lines(report: &Report) -> Vec<String> {
+    let groups = group(&report.namespaces);
+    let mut sections = vec![
+        vec![headline(report)],
+        namespace_table(&groups),
+        site_table(report),
+        problems(report),
+        last_event(report),
+        next_steps(&groups),
+    ];
+    sections.retain(|section| !section.is_empty());
+    sections.join(&String::new())
+}
+
+fn headline(report: &Report) -> String {
+    let needs_protection = |one: &&Namespace| !one.standbys.is_empty() || !one.is_protected;
+    let total = report.namespaces.iter().filter(needs_protection).count();
+    let exposed = report
+        .namespaces
+        .iter()
+        .filter(|one| !one.is_protected)
+        .count();
+    let of_all = format!("of {}", counted(total, "replicated namespace"));
+    match (total, exposed) {
+        (0, _) => "NOT REPLICATED  no namespace has a standby".to_owned(),
+        (_, 0) => format!("PROTECTED  {total} {of_all}"),
+        _ => format!("NOT PROTECTED  {exposed} {of_all}"),
+    }
+}
+
+/// Namespaces that differ only in their names share a group. The most urgent come first.
+fn group(namespaces: &[Namespace]) -> Vec<Vec<&Namespace>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for one in namespaces {
+        let worst = one.standbys.iter().map(|standby| standby.wire_state).min();
+        let key = (
+            one.is_protected,
+            worst.is_none(),
+            worst,
+            cells(one),
+            &one.cause,
+        );
+        groups.entry(key).or_default().push(one);
+    }
+    groups.into_values().collect()
+}
+
+fn cells(one: &Namespace) -> Vec<String> {
+    let standbys = Vec::from_iter(
+        one.standbys
+            .iter()
+            .filter_map(|standby| standby.to.as_deref()),
+    );
+    let unready = one.standbys.iter().filter(|standby| !standby.is_ready);
+    let states = Vec::from_iter(
+        one.automatic_state
+            .as_deref()
+            .into_iter()
+            .chain(unready.map(|standby| &*standby.state)),
+    );
+    vec![
+        one.active.clone(),
+        if standbys.is_empty() {
+            "-".to_owned()
+        } else {
+            standbys.join(", ")
+        },
+        one.configured.clone(),
+        if states.is_empty() {
+            one.current.clone()
+        } else {
+            format!("{} ({})", one.current, states.join(", ").replace('_', " "))
+        },
+    ]
+}
+
+fn namespace_table(groups: &[Vec<&Namespace>]) -> Vec<String> {
+    if groups.is_empty() {
+        return Vec::new();
+    }
+    let rows = groups
+        .iter()
+        .take(GROUPS_SHOWN)
+        .map(|group| [vec![names(group)], cells(group[0])].concat());
+    let mut lines = output::table(
+        &["namespace", "active", "standby", "configured", "now"],
+        rows,
+    );
+    lines.extend(omitted(
+        groups.iter().skip(GROUPS_SHOWN).map(Vec::len).sum(),
+    ));
+    lines
+}
+
+fn site_table(report: &Report) -> Vec<String> {
+    let clusters = report.clusters.iter().map(|cluster| {
+        let here = if cluster.name == report.cluster {
+            " (here)"
+        } else {
+            ""
+        };
+        vec![
+            format!("{}{here}", cluster.name),
+            cluster.state.clone(),
+            cluster.error.clone().unwrap_or_else(|| hosts(cluster)),
+        ]
+    });
+    let witness = report.witness.iter().map(|witness| {
+        let (state, detail) = match &witness.error {
+            None => ("serving", &witness.address),
+            Some(error) => ("unknown", error),
+        };
+        vec!["the witness".to_owned(), state.to_owned(), detail.clone()]
+    });
+    output::table(&["site", "state", "hosts"], clusters.chain(witness))
+}
+
+fn hosts(cluster: &Cluster) -> String {
+    let mut by_services = BTreeMap::<_, Vec<_>>::new();
+    for host in &cluster.hosts {
+        by_services
+            .entry(&host.services)
+            .or_default()
+            .push(host.address.as_str());
+    }
+    let groups = by_services
+        .into_iter()
+        .map(|(services, addresses)| match services.len() {
+            SERVICE_COUNT => abbreviate(&addresses),
+            _ => format!("{}: {}", services.join("+"), abbreviate(&addresses)),
+        });
+    Vec::from_iter(groups).join("; ")
+}
+
+fn problems(report: &Report) -> Vec<String> {
+    let shown = report
+        .problems
+        .iter()
+        .take(PROBLEMS_SHOWN)
+        .map(|problem| format!("  {}", problem.detail));
+    titled(
+        "Problems",
+        shown.chain(omitted(
+            report.problems.len().saturating_sub(PROBLEMS_SHOWN),
+        )),
+    )
+}
+
+fn last_event(report: &Report) -> Vec<String> {
+    let event = report.last_event.iter().flat_map(describe);
+    let error = report
+        .events_error
+        .iter()
+        .map(|error| format!("  some events could not be read: {error}"));
+    titled("Last event", event.chain(error))
+}
+
+fn describe(event: &Event) -> Vec<String> {
+    let Event {
+        namespace,
+        from,
+        to,
+        actor,
+        ..
+    } = event;
+    let what = match event.kind.as_str() {
+        "automatic" => format!("automatic failover of {namespace} from {from} to {to}"),
+        "continue_alone" => format!("{from} continued {namespace} without its standby"),
+        "observed_automatic" => format!("{to} would have taken over {namespace}"),
+        "observed_continue_alone" => {
+            format!("{from} would have continued {namespace} without its standby")
+        }
+        "switchover" => format!("switchover of {namespace} from {from} to {to}, by {actor}"),
+        _ => format!("failover of {namespace} from {from} to {to}, by {actor}"),
+    };
+    let summary = format!(
+        "  {} ago: {what} ({})",
+        output::age(event.age_ms),
+        event.outcome.replace('_', " ")
+    );
+    let causes = event
+        .reason
+        .iter()
+        .chain(&event.detail)
+        .map(|cause| format!("    {cause}"));
+    [summary].into_iter().chain(causes).collect()
+}
+
+fn next_steps(groups: &[Vec<&Namespace>]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for group in groups.iter().take(GROUPS_SHOWN) {
+        let Some(cause) = &group[0].cause else {
+            continue;
+        };
+        lines.push(format!("  {}: {cause}", names(group)));
+        // Whether writes continue, or a takeover is coming, decides how urgent the remedy is.
+        let automatic = group[0]
+            .automatic_detail
+            .iter()
+            .filter(|detail| !cause.contains(*detail));
+        lines.extend(
+            automatic
+                .chain(&group[0].remedy)
+                .map(|line| format!("    {line}")),
+        );
+    }
+    titled("What to do", lines.into_iter())
+}
+
+fn titled(title: &str, lines: impl Iterator<Item = String>) -> Vec<String> {
+    let mut lines = Vec::from_iter(lines);
+    if !lines.is_empty() {
+        lines.insert(0, title.to_owned());
+    }
+    lines
+}
+
+fn names(group: &[&Namespace]) -> String {
+    abbreviate(&Vec::from_iter(
+        group.iter().map(|one| one.namespace.as_str()),
+    ))
+}
+
+fn abbreviate(names: &[&str]) -> String {
+    match names.len() {
+        ..=NAMES_SHOWN => names.join(", "),
+        count => format!("{} and {} more", names[0], count - 1),
+    }
+}
+
+fn omitted(count: usize) -> Option<String> {
+    (0 < count).then(|| format!("  and {count} more; --output json lists all"))
+}

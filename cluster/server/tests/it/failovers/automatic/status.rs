@@ -1,0 +1,119 @@
+//! `meridian status`, in each mode and during outages.
+
+use tokio::time::Instant;
+
+use super::*;
+
+/// Returns the report, which must take under 2 s of simulated time.
+async fn status(cluster: &Cluster) -> Value {
+    let began = Instant::now();
+    let (code, report) = cli(cluster, "status").await;
+    assert!(began.elapsed() < Duration::from_secs(2));
+    assert_eq!(code == 0, report["is_protected"] == true, "{report}");
+    report
+}
+
+async fn protected() -> Sites {
+    let sites = armed("").await;
+    until_protected(&sites, "automatic").await;
+    sites
+}
+
+async fn until_protected(sites: &Sites, level: &str) {
+    for cluster in [&sites.west, &sites.east] {
+        until(level, async || {
+            let report = status(cluster).await;
+            report["is_protected"] == true && levels(&report) == [level, level]
+        })
+        .await;
+    }
+}
+
+fn levels(report: &Value) -> [&str; 2] {
+    ["configured", "current"].map(|field| report["namespaces"][0][field].as_str().unwrap())
+}
+
+#[tokio::test]
+async fn each_mode_is_protected_at_both_clusters() {
+    simulate();
+    let sites = protected().await;
+    let report = status(&sites.east).await;
+    let west = &report["clusters"][1];
+    assert_eq!([&west["name"], &west["state"]], ["west", "serving"]);
+    assert_eq!(west["hosts"][0]["services"][1], "history");
+    assert!(report["witness"]["address"].is_string() && report["witness"]["error"].is_null());
+
+    expect(&sites.west, 0, "auto disable --until 1h").await;
+    assert_eq!(
+        levels(&status(&sites.west).await),
+        ["automatic", "synchronous"]
+    );
+    expect(&sites.west, 0, "auto disable").await;
+    until_protected(&sites, "synchronous").await;
+    expect(&sites.west, 0, "namespace update --durability async").await;
+    until_protected(&sites, "asynchronous").await;
+    assert!(status(&sites.west).await["witness"].is_null());
+    stop([sites.west, sites.east]).await;
+}
+
+#[tokio::test]
+async fn a_lost_witness_fails_the_status_and_only_warns_of_a_move() {
+    simulate();
+    let sites = protected().await;
+    sites.witness.kill().await;
+    for cluster in [&sites.west, &sites.east] {
+        let report = expect(cluster, 1, "status").await;
+        assert_eq!(levels(&report), ["automatic", "synchronous"]);
+        assert!(report["witness"]["error"].is_string());
+        for command in ["readiness", "preflight --to east"] {
+            let report = expect(cluster, 0, command).await.to_string();
+            assert!(
+                report.contains("automatic failover is not armed"),
+                "{report}"
+            );
+        }
+    }
+    stop([sites.west, sites.east]).await;
+}
+
+#[tokio::test]
+async fn a_silent_standby_does_not_delay_the_status() {
+    simulate();
+    let sites = protected().await;
+    let link = scenarios_sim::test_env::link(sites.east.address.parse().unwrap());
+    sites.west.connect_at(link.address.to_string()).await;
+    until_protected(&sites, "automatic").await;
+    link.lose_connections();
+    let report = status(&sites.west).await;
+    assert_eq!(levels(&report), ["automatic", "none"]);
+    assert!(
+        report["clusters"][1]["error"]
+            .to_string()
+            .contains("did not respond"),
+        "{report}"
+    );
+    stop([sites.west, sites.east]).await;
+}
+
+#[tokio::test]
+async fn after_a_takeover_it_shows_the_cause_and_the_missing_standby() {
+    simulate();
+    let sites = protected().await;
+    sites.west.node.kill().await;
+    until("east has taken over", async || {
+        let report = status(&sites.east).await;
+        assert_eq!(report["is_protected"], false);
+        report["last_event"]["outcome"] == "done"
+    })
+    .await;
+    let text = printed_as(&sites.east, "status").await.1.concat();
+    for part in [
+        "NOT PROTECTED",
+        "none (alone, standby down)",
+        "automatic failover of orders from west to east",
+        "west is down: no heartbeat",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    stop([sites.east]).await;
+}

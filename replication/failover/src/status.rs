@@ -1,0 +1,159 @@
+//! The one status: the verdicts of readiness and of automatic failover, with the clusters' hosts and
+//! the last operation. It adds no check of its own.
+//!
+//! An operator needs it most during an outage, so all sources share one time limit. A source that is
+//! late is reported as such, and never as healthy.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures::{StreamExt, stream};
+use namespaces::{Namespace, Setting};
+use proto_failover::meridian::failover::v1::{
+    ClusterStatus, GetStatusResponse, Operation, Problem, WitnessStatus,
+};
+use proto_ids::ClusterName;
+use tokio::time::sleep;
+
+use crate::{
+    automatic,
+    context::FailoverDeps,
+    readiness::{self, survey},
+};
+
+pub(crate) mod problems;
+mod protection;
+
+/// Leaves the caller time to connect and print within two seconds.
+pub(crate) const WAIT_DEFAULT: Duration = Duration::from_millis(1_700);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
+const CONCURRENT_READS: usize = 8;
+
+/// The newest of the operations that could be read.
+struct LastOperation {
+    operation: Option<Operation>,
+    error: Option<String>,
+}
+
+/// Reports on `only`, or else on every namespace that this cluster has.
+pub(crate) async fn report(
+    deps: &FailoverDeps,
+    only: Option<Arc<Namespace>>,
+    limit: Duration,
+) -> GetStatusResponse {
+    let mut global = only
+        .clone()
+        .map_or_else(|| deps.services().registry.all(), |one| vec![one]);
+    global.retain(|namespace| namespace.is_global && !namespace.is_deleted());
+    let automatic = async {
+        if !global
+            .iter()
+            .any(|n| matches!(n.automatic_setting(), Setting::On(_)))
+        {
+            return None;
+        }
+        Some(automatic::status::report(&deps.automatic(), only.clone(), limit).await)
+    };
+    let (assessment, automatic, last) = tokio::join!(
+        Box::pin(readiness::assess(deps, only.clone(), limit)),
+        Box::pin(automatic),
+        last_operation(deps, &global, limit)
+    );
+    let states = automatic.iter().flat_map(|report| &report.namespaces);
+    let states = BTreeMap::from_iter(states.map(|state| (state.namespace.as_str(), state)));
+    let namespaces = assessment.namespaces.into_iter().map(|judged| {
+        let state = states.get(judged.namespace.name.as_str()).copied();
+        protection::of(judged, state)
+    });
+    let clusters = with_own_observations(deps, assessment.clusters);
+    GetStatusResponse {
+        cluster: deps.cluster().clusters.current_name().to_string(),
+        namespaces: namespaces.collect(),
+        witness: automatic.map(|report| WitnessStatus {
+            address: report.witness_address,
+            error: report.witness_error,
+        }),
+        problems: clusters
+            .iter()
+            .flat_map(|cluster| problems_of(deps, cluster))
+            .collect(),
+        clusters,
+        last_operation: last.operation,
+        operations_error: last.error.unwrap_or_default(),
+    }
+}
+
+/// A survey reads the database, so it can be late exactly when its cluster has something to report.
+fn with_own_observations(
+    deps: &FailoverDeps,
+    mut clusters: Vec<ClusterStatus>,
+) -> Vec<ClusterStatus> {
+    let here = deps.cluster().clusters.current_name();
+    clusters.retain(|cluster| cluster.name != here.as_str());
+    for peer in clusters.iter_mut().filter(|peer| peer.serving.is_none()) {
+        peer.serving = deps
+            .cluster()
+            .monitor
+            .observed_services(&ClusterName::new(&peer.name));
+    }
+    let own = ClusterStatus {
+        name: here.to_string(),
+        error: String::new(),
+        serving: Some(deps.probe.report()),
+        hosts: survey::hosts(&deps.membership),
+        certificates: (deps.certificates)(),
+    };
+    clusters.insert(0, own);
+    clusters
+}
+
+fn problems_of(deps: &FailoverDeps, cluster: &ClusterStatus) -> Vec<Problem> {
+    let here = deps.cluster().clusters.current_name();
+    let name = ClusterName::new(&cluster.name);
+    let services = cluster
+        .serving
+        .iter()
+        .flat_map(|report| problems::of_cluster(&name, report));
+    let link = deps
+        .cluster()
+        .monitor
+        .link_fault(&name)
+        .map(|fault| problems::of_link(&here, &name, &fault));
+    let certificates = cluster
+        .certificates
+        .iter()
+        .filter_map(|certificate| problems::of_certificate(&name, certificate, deps.now()));
+    services.chain(link).chain(certificates).collect()
+}
+
+async fn last_operation(
+    deps: &FailoverDeps,
+    namespaces: &[Arc<Namespace>],
+    limit: Duration,
+) -> LastOperation {
+    let store = &deps.services().operations.store;
+    let reads = Vec::from_iter(
+        namespaces
+            .iter()
+            .map(|namespace| store.list(namespace.id.as_str(), None, 1)),
+    );
+    let reads = stream::iter(reads).buffer_unordered(CONCURRENT_READS);
+    let pages: Vec<_> = reads.take_until(sleep(limit)).collect().await;
+    let is_late = pages.len() < namespaces.len();
+    let failure = pages
+        .iter()
+        .find_map(|page| Some(page.as_ref().err()?.to_string()));
+    // An id begins with its operation's start time.
+    let newest = pages
+        .into_iter()
+        .flatten()
+        .flatten()
+        .max_by(|a, b| a.id.cmp(&b.id));
+    LastOperation {
+        operation: newest.map(|operation| Operation {
+            preflight: None,
+            ..operation
+        }),
+        error: failure
+            .or_else(|| is_late.then(|| "the database did not respond in time".to_owned())),
+    }
+}

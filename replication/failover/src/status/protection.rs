@@ -1,0 +1,107 @@
+//! Compares a namespace's configuration with its verdicts. Pure.
+
+use namespaces::{Namespace, Setting, SyncPhase};
+use proto_failover::meridian::failover::v1::{
+    AutomaticFailover, AutomaticState, NamespaceStatus, Protection, Readiness, ReadinessState,
+    Verdict,
+};
+
+use crate::{automatic::warning, readiness::Judged};
+
+#[derive(Default)]
+struct Reason {
+    cause: String,
+    remedy: String,
+}
+
+pub(super) fn of(mut judged: Judged, automatic: Option<&AutomaticFailover>) -> NamespaceStatus {
+    judged
+        .verdicts
+        .retain(|verdict| verdict.state() != ReadinessState::NotReplicated);
+    let configured = configured(&judged.namespace);
+    let current = observed(&judged, automatic).min(configured);
+    let Reason { cause, remedy } = reason(&judged, automatic, current).unwrap_or_default();
+    NamespaceStatus {
+        namespace: judged.namespace.name.to_string(),
+        active_cluster: judged.namespace.active_cluster.to_string(),
+        configured: configured.into(),
+        current: current.into(),
+        is_protected: current == configured && judged.verdicts.iter().all(is_go),
+        cause,
+        remedy,
+        standbys: judged.verdicts,
+        automatic: automatic.cloned(),
+    }
+}
+
+fn configured(namespace: &Namespace) -> Protection {
+    if matches!(namespace.automatic_setting(), Setting::On(policy) if !policy.observes) {
+        Protection::Automatic
+    } else if namespace.synchronous().is_some() {
+        Protection::Synchronous
+    } else if namespace.is_replicated() {
+        Protection::Asynchronous
+    } else {
+        Protection::None
+    }
+}
+
+fn observed(judged: &Judged, automatic: Option<&AutomaticFailover>) -> Protection {
+    if automatic.is_some_and(|automatic| automatic.state() == AutomaticState::Armed) {
+        Protection::Automatic
+    } else if judged.is_guaranteed {
+        Protection::Synchronous
+    } else if judged.verdicts.iter().any(is_go) {
+        Protection::Asynchronous
+    } else {
+        Protection::None
+    }
+}
+
+fn is_go(readiness: &Readiness) -> bool {
+    readiness.verdict() == Verdict::Go
+}
+
+/// A standby that is not ready explains the rest, so it comes first. Warnings come last.
+fn reason(
+    judged: &Judged,
+    automatic: Option<&AutomaticFailover>,
+    current: Protection,
+) -> Option<Reason> {
+    let worst = judged
+        .verdicts
+        .iter()
+        .min_by_key(|verdict| (is_go(verdict), verdict.state()));
+    let of_worst = worst.map(|verdict| Reason {
+        cause: verdict.cause.clone(),
+        remedy: verdict.remedy.clone(),
+    });
+    if worst.is_some_and(|verdict| !is_go(verdict)) {
+        return of_worst;
+    }
+    if let Some(cause) = automatic.and_then(warning::cause) {
+        return Some(Reason {
+            cause,
+            remedy: String::new(),
+        });
+    }
+    match judged.namespace.synchronous() {
+        Some(sync) if current < Protection::Synchronous => Some(match sync.standby {
+            None => Reason {
+                cause:
+                    "its synchronous standby has left the namespace, or a third cluster is active"
+                        .to_owned(),
+                remedy: "Set its durability again with `meridian namespace update`".to_owned(),
+            },
+            Some(standby) => Reason {
+                cause: if sync.phase == SyncPhase::CatchingUp {
+                    format!("writes do not wait for {standby} until it has caught up")
+                } else {
+                    format!("{standby} has not shown yet that it has every write")
+                },
+                remedy: "If this lasts, see `meridian preflight`".to_owned(),
+            },
+        }),
+        _ => of_worst,
+    }
+}
