@@ -14,6 +14,7 @@
 mod audit;
 mod cluster;
 mod commit;
+mod driver_runtime;
 mod encoding;
 mod error;
 mod execution;

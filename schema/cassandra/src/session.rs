@@ -22,6 +22,7 @@ use scylla::{
 };
 
 use crate::{
+    driver_runtime::DriverRuntime,
     error,
     listed_hosts::ListedHosts,
     options::{Options, Quorum},
@@ -45,6 +46,7 @@ type Driver = scylla::client::session::Session;
 pub(crate) struct Session {
     pub(crate) driver: Arc<Driver>,
     pub(crate) options: Options,
+    _runtime: DriverRuntime,
 }
 
 impl Session {
@@ -71,14 +73,22 @@ impl Session {
             resolved.map_err(|error| unreachable(error.to_string()))?;
             builder = builder.host_filter(listed.clone());
         }
+        // The driver spawns its tasks on the runtime that builds it.
+        let runtime = DriverRuntime::start().map_err(|error| unreachable(error.to_string()))?;
         // Boxed, because the driver's future is large.
-        let built = tokio::time::timeout(CLUSTER_TIMEOUT, Box::pin(builder.build())).await;
+        let build = async move { Box::pin(builder.build()).await };
+        let built = tokio::time::timeout(CLUSTER_TIMEOUT, runtime.handle.spawn(build)).await;
         let built = built.map_err(|_| unreachable("no response".to_owned()))?;
+        let built = built.map_err(|error| unreachable(error.to_string()))?;
         let driver = Arc::new(built.map_err(|error| error::of_connect(&hosts, &error))?);
         if let Some(listed) = listed {
             tokio::spawn(follow_addresses(listed, Arc::downgrade(&driver)));
         }
-        Ok(Self { driver, options })
+        Ok(Self {
+            driver,
+            options,
+            _runtime: runtime,
+        })
     }
 
     /// Prepares a statement that the driver may repeat on another node.
