@@ -5,6 +5,7 @@ store COMMAND   the same, with the settings that the tests of schema/cassandra n
 smoke           the sample with the Python SDK, a rollback, the image's variables, and wrong configurations
 access          logins, permissions and TLS
 node-killed     a drill on three nodes, one of which is killed
+node-frozen     the same with a node that stops responding, but closes no connection
 scale COMMAND   verification and a switchover after the command has deleted 200,000 runs
 bench           W1 and W2 on Meridian and on Temporal Server; further options go to `meridian bench`
 
@@ -24,6 +25,9 @@ import checks
 import measure
 from nodes import JAVA, Nodes, servers
 
+# The signal that each drill sends to a node.
+DRILLS = {"node-killed": signal.SIGKILL, "node-frozen": signal.SIGSTOP}
+
 
 def with_address(nodes: Nodes) -> dict[str, str]:
     return os.environ | {"CASSANDRA_ADDRESS": nodes.addresses}
@@ -36,16 +40,19 @@ def run_beside(nodes: Nodes, command: list[str]) -> None:
     signal.pause()
 
 
-def kill_a_node(nodes: Nodes, options: list[str]) -> None:
-    command = [servers.meridian(), "drill", "run", *options, str(Path(__file__).with_name("node-killed.toml"))]
+def fail_a_node(nodes: Nodes, name: str, options: list[str]) -> None:
+    command = [servers.meridian(), "drill", "run", *options, str(Path(__file__).with_name(f"{name}.toml"))]
+    victim, *others = nodes.processes
     with subprocess.Popen(command, env=with_address(nodes), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as drill:
         for line in drill.stdout or []:
             print(line, end="", flush=True)
             if "one node is down" in line:
                 # It is the first contact of every process, and coordinates a third of the partitions.
-                nodes.processes[0].kill()
+                victim.send_signal(DRILLS[name])
     assert drill.returncode == 0, "the drill failed"
-    assert [node.poll() for node in nodes.processes] == [-signal.SIGKILL, None, None]
+    fate = os.waitid(os.P_PID, victim.pid, os.WEXITED | os.WSTOPPED | os.WNOHANG | os.WNOWAIT)
+    assert fate and fate.si_status == DRILLS[name], "the node did not receive the signal"
+    assert all(node.poll() is None for node in others), "another node has exited"
 
 
 def run(args: argparse.Namespace, nodes: Nodes) -> None:
@@ -55,7 +62,7 @@ def run(args: argparse.Namespace, nodes: Nodes) -> None:
     if args.command == "bench":
         nodes.heap = "3g"
     settings = {"tombstone_failure_threshold": 2000} if args.command == "store" else {}
-    with nodes.running(3 if args.command == "node-killed" else args.nodes, **settings):
+    with nodes.running(3 if args.command in DRILLS else args.nodes, **settings):
         match args.command:
             case "node" | "store":
                 run_beside(nodes, rest)
@@ -64,8 +71,8 @@ def run(args: argparse.Namespace, nodes: Nodes) -> None:
                 checks.sample(nodes, port, rest)
                 checks.rollback(nodes, port)
                 checks.environment(nodes, port)
-            case "node-killed":
-                kill_a_node(nodes, rest)
+            case "node-killed" | "node-frozen":
+                fail_a_node(nodes, args.command, rest)
             case "scale":
                 measure.scale(nodes, port, rest)
             case "bench":
@@ -78,7 +85,7 @@ def main() -> None:
     parser.add_argument("--version", choices=list(JAVA), default="5.0.9")
     parser.add_argument("--nodes", type=int, default=1)
     parser.add_argument("--shards", type=int, default=16, help="of both servers in the benchmark")
-    parser.add_argument("command", choices=["node", "store", "smoke", "access", "node-killed", "scale", "bench"])
+    parser.add_argument("command", choices=["node", "store", "smoke", "access", *DRILLS, "scale", "bench"])
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
     args = parser.parse_args()
     # Exiting normally stops the nodes.
