@@ -97,6 +97,15 @@ const READ_ONLY: [(&str, &[&str]); 2] = [
     ),
 ];
 
+/// What a cluster may request for an operator who has no token to forward, and the role in
+/// `temporal-system` that the cluster needs. See [`Caller::is_limited_cluster`].
+const FOR_OPERATORS_OF_PEERS: [(&str, Access); 4] = [
+    ("CheckCompleteness", Access::ReadOnly),
+    ("GetReplicationStatus", Access::ReadOnly),
+    ("ListUnreplicated", Access::ReadOnly),
+    ("Verify", Access::Write),
+];
+
 const READ_ONLY_ROW: Rpc = Rpc {
     access: Access::ReadOnly,
     ..proto_rpcs::UNKNOWN
@@ -168,6 +177,12 @@ impl Caller {
         self.external.is_none() && !self.claims.allow(Scope::Cluster, Access::Admin, "")
     }
 
+    /// Whether it is another cluster that calls under its own identity, and is no administrator.
+    /// Handlers must limit it to its own link and to the namespaces that it shares.
+    pub fn is_limited_cluster(&self) -> bool {
+        self.is_cluster_itself() && (self.external.is_some() || self.is_read_only())
+    }
+
     /// Whether it is another cluster that calls for itself, and not with the token of a user.
     fn is_cluster_itself(&self) -> bool {
         self.is_cluster && (self.proof != Proof::Token || self.claims.cluster.is_some())
@@ -230,6 +245,18 @@ impl Caller {
         let is_introduction = service == ADMIN_SERVICE.name && method == INTRODUCTION;
         if self.is_cluster && is_between || self.peer.is_some() && is_introduction {
             return Ok(());
+        }
+        if self.is_cluster_itself()
+            && service == EXTENSION
+            && let Some(&(_, access)) = FOR_OPERATORS_OF_PEERS
+                .iter()
+                .find(|(name, _)| *name == method)
+        {
+            let rpc = Rpc {
+                access,
+                ..proto_rpcs::UNKNOWN
+            };
+            return self.decide(service, &rpc, method, "").await;
         }
         // These RPCs name namespaces that the cluster may not share, so a read role is not enough.
         if self.is_cluster_itself() && is_read_only(service, method) {

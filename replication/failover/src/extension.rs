@@ -102,7 +102,7 @@ impl Extension {
     ) -> Option<ClusterName> {
         let namespace = namespace?;
         let here = self.0.cluster.clusters.current_name();
-        let passed_on = request.metadata().contains_key(PASSED_ON);
+        let passed_on = access::is_last_hop(request);
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
@@ -140,7 +140,8 @@ impl Extension {
         begun.map_err(|error| status::unavailable(error.to_string()))
     }
 
-    /// The way to another cluster for a call that is passed on. It speaks for whoever called here, not for this cluster.
+    /// A client for forwarded calls. The other cluster authorizes the caller's token, or else this
+    /// cluster's certificate.
     pub(crate) fn client(
         &self,
         cluster: &ClusterName,
@@ -193,6 +194,8 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetReplicationStatusRequest>,
     ) -> Result<Response<GetReplicationStatusResponse>, Status> {
+        let receivers = &request.get_ref().remote_clusters;
+        access::check_own_link(&request, "GetReplicationStatus", receivers).await?;
         let mut answer = Response::new(self.replication_status(&request).await);
         self.warn(&request, answer.metadata_mut());
         Ok(answer)
@@ -205,6 +208,12 @@ impl ReplicationExtensionService for Extension {
         let namespace = self
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
+        let receiver = std::slice::from_ref(&request.get_ref().remote_cluster);
+        access::check_own_link(&request, "ListUnreplicated", receiver).await?;
+        // The empty id selects all namespaces, including those that a cluster does not share.
+        if namespace.is_none() && self.is_from_other_cluster(&request) {
+            return Err(status::namespace_not_found(&request.get_ref().namespace_id));
+        }
         let active = self.elsewhere(&request, namespace);
         if let Some(active) = active.filter(|_| !request.get_ref().here) {
             let answer = self
@@ -353,7 +362,7 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<CheckCompletenessRequest>,
     ) -> Result<Response<BoxStream<CheckCompletenessResponse>>, Status> {
-        Self::check_may_resend(&request).await?;
+        Self::check_may_compare(&request).await?;
         let name = NamespaceName::new(&request.get_ref().namespace);
         let namespace = self.named(&request, name.as_str()).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(name.as_str()))?;

@@ -280,7 +280,7 @@ async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
 }
 
 #[tokio::test]
-async fn a_read_role_gives_a_cluster_no_further_rpc_of_meridian() {
+async fn a_read_role_gives_a_cluster_nothing_beyond_its_own_link() {
     let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
     let dir = folder.path();
     let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();

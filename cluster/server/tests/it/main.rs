@@ -30,6 +30,7 @@ mod nexus_access;
 mod old_copies;
 mod operating;
 mod partitions;
+mod peer_reads;
 mod peers;
 mod quotas;
 mod schedule_input;

@@ -7,9 +7,10 @@ use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
 use tonic::{Request, Status};
 
-use super::{Extension, PASSED_ON};
-
-const SERVICE: &str = "meridian.replication.v1.ReplicationExtensionService";
+use super::{
+    Extension,
+    access::{SERVICE, check_own_link, is_last_hop},
+};
 
 impl Extension {
     /// The cluster that has to make a comparison instead of this one.
@@ -31,7 +32,7 @@ impl Extension {
         if from == here || !namespace.is_global {
             return Ok(None);
         }
-        if request.metadata().contains_key(PASSED_ON) {
+        if is_last_hop(request) {
             let active = namespace.active_cluster.as_str();
             return Err(status::namespace_not_active(name, here.as_str(), active));
         }
@@ -39,9 +40,11 @@ impl Extension {
     }
 
     /// Readers may compare runs, but only administrators may resend them.
-    pub(super) async fn check_may_resend(
+    pub(super) async fn check_may_compare(
         request: &Request<CheckCompletenessRequest>,
     ) -> Result<(), Status> {
+        let receiver = std::slice::from_ref(&request.get_ref().to_cluster);
+        check_own_link(request, "CheckCompleteness", receiver).await?;
         match request.extensions().get::<Caller>() {
             Some(caller) if request.get_ref().send_again => {
                 caller.check_admin(SERVICE, "CheckCompleteness").await

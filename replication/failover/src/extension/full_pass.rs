@@ -18,7 +18,9 @@ use tokio::{sync::mpsc, time::Instant};
 use tonic::{Request, Status, metadata::MetadataMap};
 
 use super::{
-    BEHIND, Extension, PASSED_ON, passed_on,
+    BEHIND, Extension,
+    access::is_last_hop,
+    passed_on,
     verification::{failure_reason, unknown},
 };
 
@@ -50,7 +52,7 @@ impl Extension {
                 "namespace {name} is not replicated from this cluster, so there is nothing to verify"
             )));
         }
-        let is_local = request.get_ref().local_only || request.metadata().contains_key(PASSED_ON);
+        let is_local = request.get_ref().local_only || is_last_hop(&request);
         let metadata = request.metadata().clone();
         let (sender, receiver) = mpsc::channel(BEHIND);
         let service = Self(self.0.clone());
@@ -148,7 +150,7 @@ impl Extension {
         }
     }
 
-    /// Forwards the request with the operator's credentials, and relays the cluster's progress.
+    /// Forwards the request with the operator's token, if any, and relays the cluster's progress.
     async fn remote_pass(
         &self,
         namespace: &Arc<Namespace>,

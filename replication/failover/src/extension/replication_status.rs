@@ -8,7 +8,7 @@ use proto_replication::meridian::replication::v1::{
 use replication_peer::releases;
 use tonic::Request;
 
-use super::{Extension, passed_on, peers};
+use super::{Extension, access::limited_cluster, passed_on, peers};
 use crate::local::LocalCluster;
 
 /// Asks for the write counters in `ShardStatus.writes`, which cost a second call to each history host.
@@ -26,6 +26,9 @@ impl Extension {
                 recovery: self.recovery(request),
                 ..Default::default()
             };
+        }
+        if limited_cluster(request).is_some() {
+            return self.link_status(request).await;
         }
         let (outgoing, peers, mut old_copies) = tokio::join!(
             self.outgoing_status(request),
@@ -45,6 +48,33 @@ impl Extension {
             old_copies,
             recovery,
             ..outgoing
+        }
+    }
+
+    /// Omits everything about third clusters, and about namespaces that the caller may not share.
+    async fn link_status(
+        &self,
+        request: &Request<GetReplicationStatusRequest>,
+    ) -> GetReplicationStatusResponse {
+        let mut status = self.outgoing_status(request).await;
+        // The clusters of a deleted namespace are no longer known.
+        let is_shared = |id: &str| {
+            let known = self.0.registry.by_id(&id.into());
+            known.is_some_and(|known| self.check_peer(request, Some(&known)).is_ok())
+        };
+        status.namespaces.retain(|one| is_shared(&one.namespace_id));
+        for shard in &mut status.shards {
+            shard.frozen.retain(|one| is_shared(&one.namespace_id));
+            shard.writes.retain(|one| is_shared(&one.namespace_id));
+        }
+        GetReplicationStatusResponse {
+            cluster: status.cluster,
+            shards: status.shards,
+            shard_count: status.shard_count,
+            namespaces: status.namespaces,
+            database_error: status.database_error,
+            recovery: self.recovery(request),
+            ..Default::default()
         }
     }
 
