@@ -25,6 +25,7 @@ use crate::{
     peer,
     plan::store::PlanStore,
     preflight::polled_queues::PolledQueues,
+    settings::WORKERS_FOLLOW,
     watermark::WatermarkStore,
 };
 
@@ -83,6 +84,11 @@ pub(crate) struct MoveContext {
 }
 
 impl FailoverDeps {
+    pub(crate) fn workers_follow(&self, namespace: &Namespace) -> bool {
+        let settings = &self.cluster().settings;
+        settings.get_for_namespace(&WORKERS_FOLLOW, namespace.name.as_str())
+    }
+
     pub(crate) fn services(&self) -> &ExtensionDeps {
         &self.extension.0
     }

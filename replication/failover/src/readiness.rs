@@ -257,6 +257,7 @@ fn evidence(
             guarantee: facts.map(|f| f.guarantee.clone()).unwrap_or_default(),
             ..Default::default()
         },
+        workers_follow: deps.workers_follow(namespace),
         stored: Some(StoredResults {
             forward,
             reverse: result(standby, active),

@@ -18,6 +18,13 @@ pub(crate) static FAILURE_TIMEOUT: Key<Duration> = Key::new(
 )
 .default_if_zero();
 
+pub(crate) static WORKERS_FOLLOW: Key<bool> = Key::new(
+    "frontend.workersFollowActiveCluster",
+    false,
+    "Declares that a load balancer moves all workers to the active cluster, so readiness and preflight expect none at a standby.",
+)
+.per_namespace();
+
 pub(crate) static RECORD_RETENTION: Key<Duration> = Key::new(
     "system.failoverRecordRetention",
     Duration::ZERO,
@@ -40,6 +47,7 @@ pub(crate) static WEBHOOK_SECRET_FILE: Key<String> = Key::new(
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &PROBE_TIMEOUT,
     &FAILURE_TIMEOUT,
+    &WORKERS_FOLLOW,
     &RECORD_RETENTION,
     &WEBHOOK_URL,
     &WEBHOOK_SECRET_FILE,

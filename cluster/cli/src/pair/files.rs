@@ -119,7 +119,7 @@ impl Writer<'_> {
         self.file(&format!("{name}/clients.crl"), &trust.clients.revoked)?;
         let config = trust.name_issuers(&fill(SERVER, self.layout, site));
         self.file(&format!("{name}/meridian.yaml"), &config)?;
-        let settings = format!("{SETTINGS}{}\n", settings(self.layout));
+        let settings = format!("{SETTINGS}{}\n", settings(self.layout).join("\n"));
         self.file(&format!("{name}/settings.yaml"), &settings)?;
         let schema = site.database.as_ref().map_or("", |_| CREATE_SCHEMA);
         let script = format!("{SCRIPT}{schema}{START_SERVER}");
@@ -248,7 +248,7 @@ fn fill(template: &str, layout: &Layout, site: &Site) -> String {
             &indented(AUTHORIZATION, authorization_indent),
         )
         .replace("@sql@", &indented(&datastore(layout, site), store_indent))
-        .replace("@settings@", &settings(layout))
+        .replace("@settings@", &settings(layout).join(", "))
         .replace("@name@", &site.name)
         .replace("@host@", &site.host)
         .replace("@peer@", &peer.name)
@@ -275,12 +275,22 @@ fn datastore(layout: &Layout, site: &Site) -> String {
     )
 }
 
-/// The live settings, as one line of YAML.
-fn settings(layout: &Layout) -> String {
-    match &layout.witness {
-        Some(host) => format!("system.witnessAddress: [{{ value: \"{host}:7230\" }}]"),
-        None => String::new(),
+/// The live settings, each as one line of YAML.
+fn settings(layout: &Layout) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(host) = &layout.witness {
+        lines.push(format!(
+            "system.witnessAddress: [{{ value: \"{host}:7230\" }}]"
+        ));
     }
+    if layout.balancer.is_some() {
+        // The balancer follows only this namespace.
+        let only = format!("constraints: {{ namespace: \"{}\" }}", layout.namespace);
+        lines.push(format!(
+            "frontend.workersFollowActiveCluster: [{{ value: true, {only} }}]"
+        ));
+    }
+    lines
 }
 
 /// The shipped HAProxy configuration, with this pair as the defaults of its variables.

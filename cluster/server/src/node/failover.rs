@@ -177,7 +177,11 @@ impl FailoverState {
             target_checks: vec![
                 context.archive_check(),
                 context.pause_check(),
-                worker_versions_check(self.polled_queues.clone(), context.store.visibility.clone()),
+                worker_versions_check(
+                    self.polled_queues.clone(),
+                    context.store.visibility.clone(),
+                    context.settings.clone(),
+                ),
             ],
         }
     }

@@ -25,6 +25,8 @@ pub(crate) struct Evidence {
     pub target: Side,
     pub streams: Result<Streams, Status>,
     pub forecast: LossForecast,
+    /// The operator has declared that a load balancer moves the workers.
+    pub workers_follow: bool,
     /// Stands in for the forecast's comparison in a survey.
     pub stored: Option<StoredResults>,
 }

@@ -91,6 +91,7 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
         namespace: context.namespace.name.clone(),
         namespace_id: context.namespace.id.clone(),
         stored: None,
+        workers_follow: context.deps.workers_follow(&context.namespace),
         failover_version: context.namespace.failover_version.get(),
         time: context.deps.now(),
         forecast: LossForecast {

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_deployments::{DeploymentView, Version, VersionView, version};
+use cluster_runtime::Settings;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{Severity, TaskQueueFacts};
 use schema_store::{
@@ -14,20 +15,26 @@ use schema_store::{
 };
 
 use super::{finding::Finding, polled_queues::PolledQueues};
-use crate::context::TargetCheck;
+use crate::{context::TargetCheck, settings::WORKERS_FOLLOW};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Versions per count. Most are drained, so one count clears a whole group.
 const GROUP: usize = 32;
 
-/// Returns the `worker-versions` check. It applies to namespaces with Worker Deployments.
+/// Returns the `worker-versions` check. It applies to namespaces with Worker Deployments, unless
+/// their workers follow the active cluster.
 pub fn worker_versions_check(
     polled: PolledQueues,
     visibility: Arc<dyn VisibilityStore>,
+    settings: Settings,
 ) -> TargetCheck {
     Box::new(move |namespace, _| {
         let (polled, visibility) = (polled.clone(), visibility.clone());
+        let workers_follow = settings.get_for_namespace(&WORKERS_FOLLOW, namespace.name.as_str());
         Box::pin(async move {
+            if workers_follow {
+                return None;
+            }
             namespace.deployments.iter().next()?;
             let checked = tokio::time::timeout(TIMEOUT, check(&namespace, &polled, &*visibility));
             let remedy = "check the target's database and visibility store";

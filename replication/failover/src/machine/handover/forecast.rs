@@ -125,6 +125,7 @@ impl Handover {
             streams: Err(Status::unavailable("not measured")),
             forecast: LossForecast::default(),
             stored: None,
+            workers_follow: false,
         }
     }
 

@@ -32,13 +32,19 @@ pub(super) fn dead_letters(evidence: &Evidence) -> Result<Finding, Finding> {
 
 pub(super) fn workers(evidence: &Evidence) -> Result<Finding, Finding> {
     let target = &evidence.target.name;
-    let remedy = format!("Start workers that connect to {target}");
+    let remedy = format!(
+        "Start workers that connect to {target}. If a load balancer moves them, set \
+         frontend.workersFollowActiveCluster"
+    );
     let polled = queue_names(evidence.target.facts_for(WORKERS)?);
     let summary = format!(
         "workers poll {} in {target}",
         counted(polled.len(), "task queue")
     );
     let finding = match evidence.source.facts_for(WORKERS) {
+        _ if evidence.workers_follow => {
+            Finding::pass("workers are declared to follow the active cluster")
+        }
         Ok(source) => {
             let needed = queue_names(source);
             let missing: Vec<_> = needed.difference(&polled).collect();

@@ -67,6 +67,7 @@ fn healthy() -> Evidence {
         namespace: "orders".into(),
         namespace_id: "id".into(),
         stored: None,
+        workers_follow: false,
         failover_version: 1,
         time: Timestamp::ZERO,
         source: side("west"),
@@ -300,4 +301,22 @@ fn a_standby_without_a_guarantee_passes_only_if_the_active_cluster_agrees() {
     assert_eq!(status("", Ok(Some(false))), CheckStatus::Fail);
     assert_eq!(status("", down()), CheckStatus::Unknown);
     assert_eq!(status("east has every write", down()), CheckStatus::Pass);
+}
+
+#[test]
+fn workers_that_follow_a_balancer_are_not_expected_at_the_standby() {
+    for (workers_follow, expected) in [
+        (false, ReadinessState::Warning),
+        (true, ReadinessState::Ready),
+    ] {
+        let mut evidence = Evidence {
+            workers_follow,
+            ..healthy()
+        };
+        facts(&mut evidence.target).task_queues.clear();
+        assert_eq!(
+            report(&evidence, false).readiness.unwrap().state(),
+            expected
+        );
+    }
 }
