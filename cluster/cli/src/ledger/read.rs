@@ -7,7 +7,9 @@ use proto_failover::meridian::failover::v1::{
     CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry,
     ListOperationsRequest, SideEffect,
 };
-use proto_messages::temporal::api::workflowservice::v1::GetClusterInfoRequest;
+use proto_messages::temporal::api::{
+    enums::v1::EventType, workflowservice::v1::GetClusterInfoRequest,
+};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -43,6 +45,8 @@ pub(super) struct Coverage {
     pub loss_window: Option<Window>,
     /// For a synchronous namespace, the target's claim of no loss at the failover.
     pub guarantee: Option<String>,
+    /// The witness showed that the target had every acknowledged write.
+    pub is_lossless: bool,
     #[serde(skip)]
     wire_state: CoverageState,
 }
@@ -69,6 +73,8 @@ pub(super) struct LedgerRow {
     /// Other entries only show a side effect.
     #[serde(skip)]
     pub is_write: bool,
+    #[serde(skip)]
+    pub wire_event_type: EventType,
     #[serde(skip)]
     pub wire_disposition: Disposition,
     #[serde(skip)]
@@ -168,14 +174,22 @@ async fn last_target(
 }
 
 impl Coverage {
+    /// Whether every acknowledged write is accounted for, and the old cluster will send no more.
     pub(super) fn is_complete(&self) -> bool {
         self.wire_state == CoverageState::Complete
+            || self.is_lossless && self.wire_state == CoverageState::SourceLost
     }
 
     pub(super) fn headline(&self) -> String {
         let from = &self.from;
         let state = match self.wire_state {
             CoverageState::Complete => format!("complete; {from} has delivered all of its writes"),
+            CoverageState::Waiting if self.is_lossless => {
+                format!("{from} has yet to report its unacknowledged writes and repeated work")
+            }
+            CoverageState::SourceLost if self.is_lossless => {
+                format!("{from} can no longer report its unacknowledged writes and repeated work")
+            }
             CoverageState::SourceLost => {
                 format!(
                     "INCOMPLETE; {from} was removed, was restored or has another database, so its last writes may be lost"
@@ -192,8 +206,13 @@ impl Coverage {
             .accepted_by
             .as_ref()
             .map(|who| format!(" (accepted by {who})"));
+        let (kind, verdict) = if self.is_lossless {
+            ("automatic", "no acknowledged write was lost; ")
+        } else {
+            ("forced", "")
+        };
         format!(
-            "forced failover {} at {}: {state}{}",
+            "{kind} failover {} at {}: {verdict}{state}{}",
             self.operation_id,
             self.failover_time.as_deref().unwrap_or("an unknown time"),
             accepted.unwrap_or_default()
@@ -212,6 +231,7 @@ impl From<LedgerCoverage> for Coverage {
             failover_time: output::moment(coverage.failover_time.as_ref()),
             accepted_by: Some(coverage.accepted_by).filter(|who| !who.is_empty()),
             guarantee,
+            is_lossless: coverage.is_lossless,
             loss_window: coverage.window.map(Window::from),
         }
     }
@@ -223,6 +243,7 @@ impl From<LedgerEntry> for LedgerRow {
         Self {
             event_type: enum_name(entry.event_type().as_str_name(), "EVENT_TYPE_"),
             is_write: replication_ndc::ledger::is_write(entry.event_type()),
+            wire_event_type: entry.event_type(),
             operation_id: entry.operation_id,
             workflow_id: entry.workflow_id,
             run_id: entry.run_id,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto_failover::meridian::failover::v1::{Disposition, SideEffect};
+use proto_messages::temporal::api::enums::v1::EventType;
 use serde::Serialize;
 
 use super::read::{Coverage, Ledger, LedgerRow};
@@ -125,6 +126,7 @@ impl LedgerReport {
                 counts.join(", ")
             ),
             (true, false) if self.is_complete => "no write arrived after a failover".to_owned(),
+            (true, false) if self.is_lossless() => "the ledger lists no unacknowledged write".to_owned(),
             (true, false) => "the ledger lists no write, which does not rule out a loss".to_owned(),
             (true, true) => {
                 "no entry matches; writes that were replicated before a failover have none, and some entries have no request ID"
@@ -148,21 +150,7 @@ impl LedgerReport {
         };
         let header = ["workflow id", "event", "type", "name or id", "disposition"];
         lines.extend(section(title, &header, listed.map(cells).collect(), limit));
-        let activities = self.repeated_activities.iter().map(|a| {
-            let certainty = if a.is_certain { "yes" } else { "possibly" };
-            vec![
-                a.workflow_id.clone(),
-                a.activity_id.clone(),
-                certainty.to_owned(),
-            ]
-        });
-        let header = ["workflow id", "activity id", "ran twice"];
-        lines.extend(section(
-            "repeated activities",
-            &header,
-            activities.collect(),
-            limit,
-        ));
+        lines.extend(self.activity_lines(limit));
         let calls = self.repeated_calls.iter();
         let calls = calls.map(|call| {
             vec![
@@ -195,6 +183,45 @@ impl LedgerReport {
         lines
     }
 
+    fn is_lossless(&self) -> bool {
+        !self.failovers.is_empty()
+            && self.other_target.is_none()
+            && self.failovers.iter().all(|coverage| coverage.is_lossless)
+    }
+
+    /// The server cannot know whether an unfinished workflow task ran local activities, so those
+    /// tasks are only counted.
+    fn activity_lines(&self, limit: usize) -> Vec<String> {
+        let tasks = self
+            .entries
+            .iter()
+            .filter(|row| row.wire_event_type == EventType::WorkflowTaskScheduled);
+        let tasks = BTreeSet::from_iter(tasks.map(|row| (&row.run_id, &row.name)));
+        let (unfinished, activities): (Vec<_>, Vec<_>) = self
+            .repeated_activities
+            .iter()
+            .partition(|a| tasks.contains(&(&a.run_id, &a.activity_id)));
+        let rows = activities.iter().map(|a| {
+            let certainty = if a.is_certain { "yes" } else { "possibly" };
+            vec![
+                a.workflow_id.clone(),
+                a.activity_id.clone(),
+                certainty.to_owned(),
+            ]
+        });
+        let header = ["workflow id", "activity id", "ran twice"];
+        let mut lines = section("repeated activities", &header, rows.collect(), limit);
+        if !unfinished.is_empty() {
+            lines.push(String::new());
+            lines.push(format!(
+                "unfinished workflow tasks: {}. If they have local activities, those may have run \
+                 twice; `meridian ledger export` lists the tasks",
+                unfinished.len()
+            ));
+        }
+        lines
+    }
+
     fn coverage_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(target) = &self.other_target {
@@ -210,6 +237,15 @@ impl LedgerReport {
         }
         for coverage in &self.failovers {
             lines.push(coverage.headline());
+            if coverage.is_lossless {
+                lines.extend(
+                    coverage
+                        .guarantee
+                        .iter()
+                        .map(|evidence| format!("  {evidence}")),
+                );
+                continue;
+            }
             if let Some(guarantee) = coverage
                 .guarantee
                 .as_ref()
@@ -270,7 +306,6 @@ fn section(title: &str, header: &[&str], rows: Vec<Vec<String>>, limit: usize) -
 #[cfg(test)]
 mod tests {
     use proto_failover::meridian::failover::v1::{CoverageState, LedgerCoverage, LedgerEntry};
-    use proto_messages::temporal::api::enums::v1::EventType;
 
     use super::*;
 
@@ -298,6 +333,45 @@ mod tests {
             other_target: None,
             entries: entries.iter().map(row).collect(),
         })
+    }
+
+    #[test]
+    fn only_the_servers_verdict_makes_a_failover_lossless() {
+        for (state, is_lossless, is_complete) in [
+            (CoverageState::Waiting, true, false),
+            (CoverageState::Waiting, false, false),
+            (CoverageState::SourceLost, true, true),
+            (CoverageState::SourceLost, false, false),
+        ] {
+            let coverage = Coverage::from(LedgerCoverage {
+                state: state.into(),
+                guarantee: "east had every write".into(),
+                is_lossless,
+                ..Default::default()
+            });
+            assert_eq!(coverage.is_complete(), is_complete);
+            let mut report = report(state, &[]);
+            report.failovers = vec![coverage];
+            let text = report.lines(false, 1).concat();
+            assert_eq!(text.contains("no acknowledged write was lost"), is_lossless);
+            for doubt in ["INCOMPLETE", "may be missing", "does not rule out"] {
+                assert_eq!(text.contains(doubt), !is_lossless, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_unfinished_workflow_task_is_not_shown_as_a_repeated_activity() {
+        let task = (
+            EventType::WorkflowTaskScheduled,
+            Disposition::Kept,
+            SideEffect::ActivityMayRunTwice,
+        );
+        let text = report(CoverageState::Complete, &[task])
+            .lines(false, 1)
+            .concat();
+        assert!(text.contains("unfinished workflow tasks: 1"), "{text}");
+        assert!(!text.contains("repeated activities"), "{text}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ use proto_failover::meridian::failover::v1::{
     AcceptLedgerRequest, CoverageState, Disposition, GetLedgerRequest, GetLedgerResponse,
     LedgerCoverage, LedgerEntry, SideEffect,
 };
+use proto_messages::temporal::api::enums::v1::EventType;
 use replication_ndc::ledger::is_write;
 use tonic::Status;
 
@@ -80,7 +81,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
             }
         }
         div.notices { @if !ledger.entries.is_empty() { (totals(&ledger.entries, is_whole)) } }
-        (widgets::card("Writes that were left behind", filter, entries))
+        (widgets::card("Late writes and repeated work", filter, entries))
         (Command::new(visit, "ledger show").option("--namespace", name)
             .option("--operation", operation).option("--workflow-id", workflow))
     };
@@ -128,6 +129,9 @@ async fn read(visit: &Visit, name: &str) -> Result<GetLedgerResponse, Status> {
 }
 
 fn coverage(visit: &Visit, name: &str, coverage: &LedgerCoverage) -> Markup {
+    if coverage.is_lossless {
+        return lossless(name, coverage);
+    }
     let source = &coverage.source_cluster;
     let (tone, title) = match coverage.state() {
         CoverageState::Complete => (
@@ -181,6 +185,32 @@ fn coverage(visit: &Visit, name: &str, coverage: &LedgerCoverage) -> Markup {
     )
 }
 
+fn lossless(name: &str, coverage: &LedgerCoverage) -> Markup {
+    let source = &coverage.source_cluster;
+    let body = html! {
+        p {
+            a href=(url::operation(name, &coverage.operation_id)) { "Automatic failover" }
+            " at " (format::moment(coverage.failover_time.as_ref())) " UTC. " (widgets::sentence(&coverage.guarantee))
+        }
+        p.muted {
+            "Unacknowledged writes and repeated work: "
+            @match coverage.state() {
+                CoverageState::Complete => { (source) " has reported all of them." }
+                CoverageState::SourceLost => { (source) " can no longer report them." }
+                CoverageState::Expired => { "the entries have expired." }
+                _ => { (source) " has yet to report them." }
+            }
+        }
+    };
+    widgets::notice(Tone::Good, "No acknowledged write was lost", body)
+}
+
+/// The server cannot know whether such a task has run local activities.
+fn is_unfinished_task(entry: &LedgerEntry) -> bool {
+    entry.event_type() == EventType::WorkflowTaskScheduled
+        && entry.side_effect() == SideEffect::ActivityMayRunTwice
+}
+
 fn totals(entries: &[LedgerEntry], is_whole: bool) -> Markup {
     let figure = |label, note: &str, holds: &dyn Fn(&LedgerEntry) -> bool| {
         let count = format::number(entries.iter().filter(|entry| holds(entry)).count());
@@ -195,7 +225,7 @@ fn totals(entries: &[LedgerEntry], is_whole: bool) -> Markup {
             is_write(e.event_type()) && e.disposition() == Disposition::Discarded
         }),
         figure("Side effects", "Check each one", &|e| {
-            e.side_effect() != SideEffect::Unspecified
+            e.side_effect() != SideEffect::Unspecified && !is_unfinished_task(e)
         }),
         figure("Superseded", "The workflow went on without them", &|e| {
             is_write(e.event_type()) && e.disposition() == Disposition::Superseded
@@ -229,7 +259,9 @@ fn table(name: &str, entries: &[LedgerEntry]) -> Markup {
             html! { (format::words(entry.event_type().as_str_name(), "EVENT_TYPE_")) small { (entry.name) } },
             disposition(entry),
             html! {
-                @if entry.side_effect() != SideEffect::Unspecified {
+                @if is_unfinished_task(entry) {
+                    p.muted { "Its local activities, if any, may run twice." }
+                } @else if entry.side_effect() != SideEffect::Unspecified {
                     p { (widgets::state(Tone::Warn, &format::words(entry.side_effect().as_str_name(), "SIDE_EFFECT_"))) }
                 }
                 @if entry.reapplied_event_id != 0 { "As event " (entry.reapplied_event_id) ". " }

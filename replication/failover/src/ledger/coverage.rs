@@ -2,6 +2,7 @@
 //!
 //! The failover's target stores one record. It stays in the open collection, and causes a warning,
 //! until the old cluster has delivered everything and this one has recorded it, or an operator accepts the gap.
+//! A lossless failover causes no warning, because no acknowledged write depends on the delivery.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -137,6 +138,7 @@ impl CoverageStore {
                 false => CoverageState::Waiting.into(),
             },
             accepted_by: String::new(),
+            is_lossless: is_own_takeover(operation, &here) && !resumes_on_backup,
             guarantee: match request.kind() {
                 OperationKind::Automatic => {
                     format!("the witness showed that {here} had every acknowledged write")
@@ -242,9 +244,11 @@ impl CoverageStore {
                 let lowest = backlog.get(&coverage.namespace_id);
                 lowest.is_none_or(|version| coverage.failover_version <= *version)
             });
-            match coverage.state() == CoverageState::Complete && is_recorded {
-                true => drop(self.close(coverage).await?),
-                false => lines.push(warning(&namespace, &coverage)),
+            let is_delivered = coverage.state() == CoverageState::Complete && is_recorded;
+            if is_delivered || is_lossless_without_source(&coverage) {
+                self.close(coverage).await?;
+            } else if !coverage.is_lossless {
+                lines.push(warning(&namespace, &coverage));
             }
         }
         if let more @ 1.. = lines.len().saturating_sub(WARNINGS_MAX) {
@@ -283,6 +287,15 @@ impl CoverageStore {
         }
         Ok(Some((namespace, coverage)))
     }
+}
+
+/// Whether the witness allowed this cluster's failover. A forecast's guarantee is weaker, because
+/// the source may have stopped waiting for its standby.
+fn is_own_takeover(operation: &Operation, here: &ClusterName) -> bool {
+    let kind = operation.request.as_ref().map(|request| request.kind());
+    // Without this step, an interrupted operation is only presumed to have caused the failover.
+    let has_moved = operation.steps.iter().any(|step| step.name == "flip");
+    kind == Some(OperationKind::Automatic) && operation.coordinator == here.as_str() && has_moved
 }
 
 fn warning(namespace: &Namespace, coverage: &LedgerCoverage) -> String {
@@ -392,4 +405,34 @@ pub(crate) fn is_closed(coverage: &LedgerCoverage) -> bool {
         coverage.state(),
         CoverageState::Complete | CoverageState::Expired
     ) || !coverage.accepted_by.is_empty()
+        || is_lossless_without_source(coverage)
+}
+
+/// Nothing more can arrive, and there is no gap for an operator to accept.
+fn is_lossless_without_source(coverage: &LedgerCoverage) -> bool {
+    coverage.is_lossless && coverage.state() == CoverageState::SourceLost
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_takeover_that_this_cluster_recorded_is_lossless() {
+        for (kind, coordinator, step, expected) in [
+            (OperationKind::Automatic, "east", "flip", true),
+            (OperationKind::Forced, "east", "flip", false),
+            (OperationKind::Automatic, "west", "flip", false),
+            (OperationKind::Automatic, "east", "evidence", false),
+        ] {
+            let mut operation = Operation {
+                coordinator: coordinator.into(),
+                steps: vec![Default::default()],
+                ..Default::default()
+            };
+            operation.request.get_or_insert_default().set_kind(kind);
+            operation.steps[0].name = step.into();
+            assert_eq!(is_own_takeover(&operation, &"east".into()), expected);
+        }
+    }
 }
