@@ -224,7 +224,13 @@ impl Change<'_> {
             Self::TakeOver { reason } => manager.acting("UpdateNamespace", *reason),
             Self::ContinueAlone { reason } => manager.acting("ContinueAlone", *reason),
             Self::Phase(record) => {
-                let reason = format!("synchronous replication is {}", record.phase().name());
+                let reason = match record.epoch() {
+                    Some(_) => {
+                        "arming automatic failover: a comparison found every write in the standby"
+                            .to_owned()
+                    }
+                    None => format!("synchronous replication is {}", record.phase().name()),
+                };
                 manager.acting("AdvanceSynchronousReplication", reason)
             }
         }
