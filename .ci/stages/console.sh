@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage waits 'the console in Chromium: a switchover, a plan, a forced failover and the ledger'
+stage waits 'the console in Chromium: a switchover, a plan, forced and automatic failover, and the ledger'
 needs debug browser
 
 run() { MERIDIAN_BIN=$DEBUG_BIN PYTHONPATH=scenarios/webui "$PYTHON" scenarios/console/run.py --out "$WORK"; }

@@ -59,7 +59,7 @@ def measure(up: subprocess.Popen[str], port_base: int, count: int) -> None:
     for number in range(1, count):
         register(west, f"tenant-{number:05}")
     deadline = time.monotonic() + SETTLE_SECONDS
-    while "Ready to fail over" not in overview(west, True)[1]:
+    while "Protected:" not in overview(west, True)[1]:
         assert time.monotonic() < deadline, "the namespaces did not become ready"
         time.sleep(2)
     report("active", west)

@@ -6,11 +6,13 @@ import os
 import signal
 import subprocess
 import time
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
-from secured import NAMES, TIMEOUT, Cluster, Issuer, wait_for
+from secured import NAMES, TIMEOUT, Cluster, Issuer, Witness, wait_for
 from selenium.webdriver.common.keys import Keys
 from viewer import Viewer
 
@@ -18,12 +20,14 @@ from viewer import Viewer
 HOSTILE = "<img src=x onerror=alert(1)> it's \"$(true)\" &a=b"
 REASON = "<marquee>west's turn</marquee>"
 WORKFLOW = "order-<marquee>17"
+WITNESS_OFFSET = 7
 
 
 @dataclass
 class Site:
     west: Cluster
     east: Cluster
+    witness: Witness
     viewer: Viewer
     issuer: Issuer
     invoice_run_id: str = ""
@@ -33,12 +37,16 @@ class Site:
         return self.issuer.token("ann", "temporal-system:admin")
 
 
-def prepare(site: Site) -> None:
+def connect(site: Site) -> None:
     west, east = site.west, site.east
     for cluster in (west, east):
         cluster.wait_until_serving()
     west.connect(east)
     east.connect(west)
+
+
+def prepare(site: Site) -> None:
+    west = site.west
     for name in ("billing", "shipping", HOSTILE):
         west.cli("namespace", "register", "--namespace", name, "--clusters", "west,east")
     west.cli("namespace", "register", "--namespace", "scratch")
@@ -74,6 +82,10 @@ def a_reader_sees_the_state_and_cannot_act(site: Site) -> None:
     viewer.inspect("preflight")
     viewer.open(site.east, "/failover", namespace=HOSTILE, to="east")
     viewer.see("Loss forecast", "This needs permission")
+    viewer.open(site.east, "/timeline", namespace=HOSTILE)
+    viewer.see("No events", "To see armings")
+    viewer.click(".tabs a", "Protection")
+    viewer.see("To change the protection")
     viewer.click("nav a", "Audit log")
     viewer.see("To read the audit log")
     viewer.inspect("reader-audit")
@@ -96,7 +108,7 @@ def the_overview_is_live_and_can_be_filtered(site: Site) -> None:
     viewer = site.viewer
     viewer.open(site.west)
     viewer.sign_in(site.admin)
-    viewer.until(lambda: viewer.find("h1 .good", "Ready to fail over"), "every namespace is ready")
+    viewer.until(lambda: viewer.find("h1 .good", "Protected: 3 replicated namespaces"), "every namespace is ready")
     viewer.inspect("overview")
     viewer.driver.switch_to.active_element.send_keys("/")
     viewer.driver.switch_to.active_element.send_keys("<IMG")
@@ -126,6 +138,9 @@ def a_switchover_moves_the_namespace(site: Site) -> None:
     viewer.driver.switch_to.active_element.send_keys(Keys.ENTER)
     viewer.see("east became active", "Writes were paused for", "Active cluster changed", REASON)
     viewer.inspect("switchover-done")
+    viewer.open(site.west, "/timeline", namespace=HOSTILE)
+    viewer.see("Switchover", REASON)
+    viewer.inspect("timeline-switchover")
     assert site.east.active_cluster(HOSTILE) == "east"
 
 
@@ -178,7 +193,7 @@ def the_survivor_forces_a_failover(site: Site) -> None:
 
     east.process.send_signal(signal.SIGSTOP)
     viewer.open(west)
-    viewer.see("The active cluster is down for 1 of 3 namespaces", "east does not respond", "Last contact")
+    viewer.see("Not protected: 3 of 3", "Active is down", "east does not respond", "Last contact")
     east.kill()
     viewer.inspect("overview-outage")
     viewer.click("a", HOSTILE)
@@ -249,7 +264,114 @@ def a_page_says_when_it_is_wrong_or_out_of_date(site: Site) -> None:
     assert viewer.driver.execute_script("return localStorage.theme") == "dark"
 
 
-STEPS = [
+def wait_until_shown(site: Site, css: str, text: str) -> None:
+    site.viewer.until(lambda: site.viewer.find(css, text), f"{text!r} in {css}", TIMEOUT)
+
+
+def submit(site: Site, change: str, **fields: str) -> None:
+    """Submits a form of the tab Protection at west."""
+    viewer = site.viewer
+    viewer.open(site.west, "/protection", namespace="orders")
+    for name, value in fields.items():
+        viewer.type(f"#{change} input[name={name}]", value)
+    viewer.inspect(f"protection-{change}")
+    viewer.click(f"#{change} .actions button")
+    viewer.see("Protection now")
+
+
+def the_controls_change_the_protection(site: Site) -> None:
+    viewer = site.viewer
+    for name in ("billing", "orders"):
+        site.west.cli("namespace", "register", "--namespace", name, "--clusters", "west,east")
+    for cluster in (site.east, site.west):
+        viewer.open(cluster)
+        viewer.sign_in(site.admin)
+        viewer.see("Sign out")
+    for change, fields, result in (
+        ("sync", {}, "synchronous, guaranteed"),
+        ("async", {"confirm": "orders"}, "Configured: asynchronous"),
+        ("sync", {"reason": REASON}, "Each write waits for east"),
+        ("enable", {}, "(armed)"),
+        ("disable", {}, "Configured: synchronous"),
+        ("enable", {"interval": "1s"}, "(armed)"),
+        ("disable", {"until": "2h"}, "(suspended)"),
+        ("resume", {}, "(armed)"),
+    ):
+        submit(site, change, **fields)
+        wait_until_shown(site, ".figures", result)
+    assert site.west.run("auto", "status").stdout.count("on,interval=1 ") == 1
+    viewer.inspect("namespace-armed")
+    viewer.open(site.west)
+    wait_until_shown(site, "h1 .good", "Protected: 2 replicated namespaces")
+    wait_until_shown(site, ".witness .badge", "Up")
+    viewer.see("1 host")
+    assert not viewer.find("td", "Checking")
+    viewer.inspect("overview-armed")
+
+
+def a_dead_witness_disarms_failover(site: Site) -> None:
+    site.witness.kill()
+    wait_until_shown(site, ".witness .badge", "Unavailable")
+    site.viewer.see("Not protected: 1 of 2", "(not armed)")
+    site.viewer.inspect("overview-unarmed")
+    site.witness.start()
+    wait_until_shown(site, "td", "(armed)")
+
+
+def the_active_cluster_continues_alone(site: Site) -> None:
+    viewer = site.viewer
+    site.east.kill()
+    wait_until_shown(site, "td", "(alone)")
+    viewer.see("Not protected: 2 of 2", "west continued alone", "Evidence:")
+    assert "os error" not in viewer.driver.execute_script("return document.querySelector('.namespaces').innerText")
+    assert viewer.driver.execute_script("const t = document.querySelector('.table'); return t.scrollWidth <= t.clientWidth")
+    viewer.inspect("overview-alone")
+    site.east.restart()
+
+    def lists_the_outage_once(cluster: Cluster) -> bool:
+        viewer.open(cluster, "/timeline", namespace="orders")
+        events = [item.text for item in viewer.driver.find_elements("css selector", ".history li")]
+        # An overloaded machine can add an outage of its own.
+        outages = len(site.west.cli("failover", "list", "--namespace", "orders"))
+        return "Arming" in events[0] and sum("Loss of the standby" in event for event in events) == outages
+
+    for cluster in (site.west, site.east):
+        wait_for(f"{cluster.name} lists the outage", partial(lists_the_outage_once, cluster))
+    viewer.open(site.east)
+    wait_until_shown(site, "td", "(armed)")
+
+
+def an_automatic_failover_reads_as_lossless(site: Site) -> None:
+    viewer, east = site.viewer, site.east
+    site.west.post("orders", "workflows", WORKFLOW, body={"workflowType": {"name": "Order"}, "taskQueue": {"name": "orders"}})
+    site.west.kill()
+    wait_until_shown(site, ".history", "Automatic failover")
+    wait_until_shown(site, ".history .badge", "Done")
+    viewer.inspect("overview-failed-over")
+    viewer.click("a", "Timeline of orders")
+    # West is dead, so its entries come from east's copy of its audit log.
+    viewer.see("Loss of the standby", "Arming automatic failover", "Durability set to synchronous", "By ann (console)", REASON)
+    viewer.inspect("timeline")
+    viewer.click(".tabs a", "Ledger")
+    viewer.see("No acknowledged write was lost")
+    assert "may be missing" not in viewer.text()
+    viewer.inspect("ledger-lossless")
+    shown = east.run("ledger", "show", "--namespace", "orders").stdout
+    assert shown.startswith("automatic failover") and "no acknowledged write was lost" in shown, shown
+    status = east.run("replication", "status")
+    assert "forced failover" not in status.stdout + status.stderr, status
+
+
+AUTOMATIC_STEPS = [
+    connect,
+    the_controls_change_the_protection,
+    a_dead_witness_disarms_failover,
+    the_active_cluster_continues_alone,
+    an_automatic_failover_reads_as_lossless,
+]
+
+MANUAL_STEPS = [
+    connect,
     prepare,
     signing_in_needs_a_token_with_a_system_role,
     a_reader_sees_the_state_and_cannot_act,
@@ -263,33 +385,49 @@ STEPS = [
 ]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--out", type=Path, required=True, help="an empty folder for data, logs and pages")
-    parser.add_argument("--port-base", type=int, default=17233)
-    parser.add_argument("--screenshots", action="store_true", help="save each page in both themes and two widths")
-    args = parser.parse_args()
-    binary, out = Path(os.environ["MERIDIAN_BIN"]).resolve(), args.out.resolve()
-    out.mkdir(parents=True, exist_ok=True)
-    subprocess.run([binary, "certs", "issue", "--dir", out / "certs", "--clusters", "west,east"], check=True)
+@contextmanager
+def started(out: Path, args: argparse.Namespace, settings: dict[str, object]) -> Iterator[Site]:
+    binary = Path(os.environ["MERIDIAN_BIN"]).resolve()
+    out.mkdir(parents=True)
+    subprocess.run([binary, "certs", "issue", "--dir", out / "certs", "--clusters", "west,east,witness"], check=True)
     issuer = Issuer(out)
     with ExitStack() as cleanup:
+        witness = Witness(binary, out, args.port_base + WITNESS_OFFSET)
+        cleanup.callback(witness.kill)
+        settings = {"system.witnessAddress": witness.address, **settings}
+        (out / "settings.yaml").write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()}))
         clusters = []
         for name in NAMES:
             clusters.append(Cluster(binary, out, name, args.port_base, issuer.token("setup", "temporal-system:admin")))
             cleanup.callback(clusters[-1].kill)
         viewer = Viewer(out, args.screenshots)
         cleanup.callback(viewer.close)
-        site = Site(clusters[0], clusters[1], viewer, issuer)
-        for step in STEPS:
-            start = time.monotonic()
-            try:
-                step(site)
-            except Exception:
-                viewer.shoot("failure")
-                print(f"FAIL {step.__name__}; the page shows: {viewer.text()}")
-                raise
-            print(f"ok   {step.__name__} ({time.monotonic() - start:.1f} s)", flush=True)
+        yield Site(clusters[0], clusters[1], witness, viewer, issuer)
+
+
+def run(site: Site, steps: Sequence[Callable[[Site], None]]) -> None:
+    for step in steps:
+        start = time.monotonic()
+        try:
+            step(site)
+        except Exception:
+            site.viewer.shoot("failure")
+            print(f"FAIL {step.__name__}; the page shows: {site.viewer.text()}")
+            raise
+        print(f"ok   {step.__name__} ({time.monotonic() - start:.1f} s)", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--out", type=Path, required=True, help="an empty folder for data, logs and pages")
+    parser.add_argument("--port-base", type=int, default=17233)
+    parser.add_argument("--screenshots", action="store_true", help="save each page in both themes and two widths")
+    args = parser.parse_args()
+    with started(args.out.resolve() / "automatic", args, {}) as site:
+        run(site, AUTOMATIC_STEPS)
+    # Without the background resync, a damaged run stays damaged.
+    with started(args.out.resolve() / "manual", args, {"worker.resyncRunsPerSecond": 0}) as site:
+        run(site, MANUAL_STEPS)
 
 
 if __name__ == "__main__":

@@ -45,14 +45,29 @@ class Issuer:
         return jwt.encode(claims, self._key, "EdDSA", headers={"kid": "test"})
 
 
+class Witness:
+    def __init__(self, binary: Path, folder: Path, port: int) -> None:
+        self.address = f"127.0.0.1:{port}"
+        self._binary, self._folder = binary, folder
+        self.start()
+
+    def start(self) -> None:
+        tls = ["--tls-cert", "certs/witness.pem", "--tls-key", "certs/witness.key", "--tls-client-ca", "certs/ca.pem"]
+        with (self._folder / "witness.log").open("ab") as log:
+            command = [str(self._binary), "witness", "--listen", self.address, *tls]
+            self._process = subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log)
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+
 class Cluster:
     def __init__(self, binary: Path, folder: Path, name: str, port_base: int, admin_token: str) -> None:
         self.name = name
         self.port = port_base + CLUSTER_STEP * NAMES.index(name)
         self.url = f"http://127.0.0.1:{self.port + HTTP_OFFSET}"
         self._binary, self._folder, self._token = binary, folder, admin_token
-        # Without the background resync, a damaged run stays damaged.
-        (folder / "settings.yaml").write_text("worker.resyncRunsPerSecond: [{value: 0}]")
         # JSON is valid YAML.
         (folder / f"{name}.yaml").write_text(json.dumps(self._configuration()))
         self.process = self._spawn()

@@ -39,7 +39,8 @@ def is_ready_in_console(pair: Path, host: Host) -> bool:
     context = ssl.create_default_context(cafile=pair / "operator/ca.pem")
     context.load_cert_chain(pair / "operator/operator.pem", pair / "operator/operator.key")
     with urllib.request.urlopen(f"https://{host.name}:7243/console", context=context, timeout=30) as response:
-        return "Ready to fail over" in response.read().decode()
+        page = response.read().decode()
+    return "Protected:" in page and "unauthorized" not in page
 
 
 def run_workflows_as_client(pair: Path, host: str) -> None:
@@ -135,7 +136,9 @@ def check_renewal(pair: Path, east: Host) -> None:
 
 def check_switchover_on_standby(pair: Path) -> None:
     """Only the operator may request it, and the active cluster's audit log names the operator."""
-    require_failure(f"preflight -n orders --to east {profile(pair, 'east')}", 3, "send this command to west")
+    for site in ("west", "east"):
+        for command in ("preflight -n orders --to east", "verify --full -n orders"):
+            wait_for(f"{command} at {site}", partial(meridian, f"{command} {profile(pair, site)}"))
     switchover = "namespace switchover -n orders --max-pause 25s"
     for holder in ("client", "west"):
         require_failure(f"{switchover} --to east --address east.example.com:7233 {certificate(pair, holder)}", 1, "PermissionDenied")

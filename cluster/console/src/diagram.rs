@@ -1,6 +1,7 @@
-//! The diagram of this cluster, its peers, and both directions of each link.
+//! The diagram of this cluster, its peers, the witness, and both directions of each link.
 
 use maud::{Markup, html};
+use proto_failover::meridian::failover::v1::{ClusterStatus, GetStatusResponse, ServingState};
 use proto_replication::LAG_MAX;
 
 use crate::{
@@ -10,11 +11,16 @@ use crate::{
     widgets::{self, Icon, Tone},
 };
 
-pub(crate) fn diagram(topology: &Topology, namespaces: &[Namespace]) -> Markup {
+pub(crate) fn diagram(
+    topology: &Topology,
+    status: &GetStatusResponse,
+    namespaces: &[Namespace],
+) -> Markup {
     let here = &topology.here;
+    let report = |name: &str| status.clusters.iter().find(|cluster| cluster.name == name);
     html! {
         section.card.diagram aria-label="Clusters" {
-            (node(here, "This cluster", namespaces))
+            (node(here, report(&here.name), "This cluster", namespaces))
             div.peers {
                 @for peer in &topology.peers {
                     @let there = &peer.cluster;
@@ -22,8 +28,9 @@ pub(crate) fn diagram(topology: &Topology, namespaces: &[Namespace]) -> Markup {
                         div.lanes {
                             (lane("out", (here, there), peer.outgoing.as_ref(), peer))
                             (lane("in", (there, here), peer.incoming.as_ref(), peer))
+                            (witness(status, &there.name))
                         }
-                        (node(there, &contact(peer), namespaces))
+                        (node(there, report(&there.name), &contact(peer), namespaces))
                     }
                 }
                 @if topology.peers.is_empty() {
@@ -44,9 +51,55 @@ fn contact(peer: &Peer) -> String {
     }
 }
 
-fn node(cluster: &Cluster, note: &str, namespaces: &[Namespace]) -> Markup {
+/// Draws the witness, if it decides between this cluster and `peer`.
+fn witness(status: &GetStatusResponse, peer: &str) -> Markup {
+    let mut pairs = status.namespaces.iter().flat_map(|one| &one.automatic);
+    let is_used = pairs.any(|pair| pair.active_cluster == peer || pair.standby_cluster == peer);
+    let Some(witness) = status.witness.as_ref().filter(|_| is_used) else {
+        return html! {};
+    };
+    let (tone, state) = if witness.error.is_empty() {
+        (Tone::Good, "Up")
+    } else {
+        (Tone::Bad, "Unavailable")
+    };
+    html! {
+        div.witness {
+            div.node.down[tone == Tone::Bad] {
+                div.node-name { h2 { "Witness" } (widgets::badge(tone, state)) }
+                p.muted { (witness.address) }
+                (widgets::folded(&witness.error))
+            }
+        }
+    }
+}
+
+fn hosts(report: &ClusterStatus) -> Markup {
+    html! {
+        @if !report.hosts.is_empty() {
+            details.message.hosts {
+                summary { (format::counted(report.hosts.len(), "host")) }
+                @for host in &report.hosts { p { (host.address) small { (host.services.join(", ")) } } }
+            }
+        }
+    }
+}
+
+fn node(
+    cluster: &Cluster,
+    report: Option<&ClusterStatus>,
+    note: &str,
+    namespaces: &[Namespace],
+) -> Markup {
     let (tone, health) = match cluster.health {
-        Health::Up => (Tone::Good, "Up"),
+        Health::Up => match report.map(|report| report.serving.as_ref().map(|s| s.state())) {
+            // The status omits a cluster that shares no namespace.
+            None | Some(Some(ServingState::Serving)) => (Tone::Good, "Up"),
+            Some(Some(ServingState::Slow)) => (Tone::Warn, "Slow"),
+            Some(Some(ServingState::Degraded)) => (Tone::Warn, "Degraded"),
+            Some(Some(ServingState::Down)) => (Tone::Bad, "Down"),
+            Some(None | Some(ServingState::Unspecified)) => (Tone::Unknown, "No report"),
+        },
         Health::Checking => (Tone::Busy, "Checking"),
         Health::Unreachable(_) => (Tone::Bad, "Unreachable"),
         Health::DatabaseDown(_) => (Tone::Bad, "Database down"),
@@ -66,6 +119,7 @@ fn node(cluster: &Cluster, note: &str, namespaces: &[Namespace]) -> Markup {
         div.node.down[tone == Tone::Bad] data-cluster=(cluster.name) {
             div.node-name { (Icon::Server) h2 { (cluster.name) } (widgets::badge(tone, health)) }
             p.muted { (note) @if !cluster.version.is_empty() { " · " (cluster.version) } }
+            @if let Some(report) = report { (hosts(report)) }
             dl {
                 div { dt { "active" } dd { (format::number(active)) } }
                 div { dt { "standby" } dd { (format::number(standby)) } }
@@ -103,8 +157,9 @@ fn lane(
                     @if let Some(total) = total.filter(|total| 0 < total.changes) {
                         @if !is_down { " · " } (readiness::at_risk(total)) " waiting"
                     }
-                } @else if !is_down { (peer.error) }
+                }
             }
+            @if link.is_none() && !is_down { (widgets::folded(&peer.error)) }
         }
     }
 }

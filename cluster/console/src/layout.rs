@@ -160,7 +160,7 @@ pub(crate) fn error_page(status: &Status) -> Page {
         div.card { div.empty {
             (icon)
             h1 { (title) }
-            p { (widgets::sentence(&widgets::cause(status))) }
+            (widgets::folded(&widgets::cause(status)))
             @if status.code() == Code::Unavailable {
                 p { "If this cluster or its database is down, open the console of another cluster." }
             }

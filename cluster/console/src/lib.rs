@@ -12,6 +12,7 @@ mod format;
 mod layout;
 mod pages;
 mod plot;
+mod protection;
 mod readiness;
 mod rpc;
 mod sampler;

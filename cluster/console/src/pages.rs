@@ -13,3 +13,5 @@ pub(crate) mod plan_action;
 mod plan_forecast;
 pub(crate) mod plans;
 pub(crate) mod preflight;
+pub(crate) mod settings;
+pub(crate) mod timeline;

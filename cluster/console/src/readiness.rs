@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use namespaces_keys::{KeyRoles, ReconnectSetting, SyncPhase};
-use proto_failover::meridian::failover::v1::{LossWindow, Readiness, ReadinessState, Verdict};
+use namespaces_keys::{KeyRoles, ReconnectSetting, Setting, SyncPair, SyncPhase};
+use proto_failover::meridian::failover::v1::{
+    LossWindow, NamespaceStatus, Protection, Readiness, ReadinessState, Verdict,
+};
 use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceResponse;
 use proto_replication::meridian::replication::v1::{Verification, verification::State};
 
@@ -23,6 +25,8 @@ pub(crate) struct Namespace {
     pub failover_version: i64,
     /// Set for a synchronous namespace.
     pub sync_phase: Option<SyncPhase>,
+    pub sync_standby: Option<String>,
+    pub automatic: Setting,
     /// Set if the attempts of workers that do not reconnect after a takeover time out.
     pub worker_reconnect_timeout: Option<Duration>,
     pub callback_keys: KeyRoles,
@@ -33,6 +37,10 @@ pub(crate) struct Replica<'a> {
     pub cluster: &'a str,
     /// `None` until the server has given its verdict.
     pub readiness: Option<&'a Readiness>,
+    /// The status of the whole namespace.
+    pub status: Option<&'a NamespaceStatus>,
+    /// The server reports that this standby has every acknowledged write.
+    pub is_guaranteed: bool,
     pub backlog: Option<Backlog>,
     pub verification: Option<&'a Verification>,
 }
@@ -48,6 +56,10 @@ impl From<DescribeNamespaceResponse> for Namespace {
             .map(|cluster| cluster.cluster_name);
         Self {
             sync_phase: SyncPhase::described(&info.data),
+            sync_standby: SyncPair::read(&info.data)
+                .and_then(|pair| pair.peer_of(&active))
+                .map(str::to_owned),
+            automatic: Setting::read(&info.data).unwrap_or_default(),
             worker_reconnect_timeout: ReconnectSetting::timeout(&info.data),
             callback_keys: KeyRoles::read(&info.data),
             name: info.name,
@@ -71,6 +83,8 @@ impl Namespace {
         replicas.min_by_key(Replica::urgency).unwrap_or(Replica {
             cluster: "",
             readiness: None,
+            status: snapshot.status_of(&self.name),
+            is_guaranteed: false,
             backlog: None,
             verification: None,
         })
@@ -98,8 +112,12 @@ impl Namespace {
         let link = topology.link(&self.active, cluster);
         let backlog = link.filter(|link| is_verified || !link.needs_resync);
         let backlog = backlog.and_then(|link| link.backlog(&self.id));
-        let mut verdicts = snapshot.verdicts.get(&self.id).into_iter().flatten();
+        let status = snapshot.status_of(&self.name);
+        let mut verdicts = status.into_iter().flat_map(|status| &status.standbys);
         Replica {
+            status,
+            is_guaranteed: self.sync_standby.as_deref() == Some(cluster)
+                && status.is_some_and(|status| Protection::Synchronous <= status.current()),
             cluster,
             readiness: verdicts.find(|verdict| verdict.standby_cluster == cluster),
             backlog,
@@ -150,8 +168,8 @@ impl Replica<'_> {
             .is_some_and(|found| found.verdict() == Verdict::Go)
     }
 
-    pub fn is_not_ready(&self) -> bool {
-        !self.cluster.is_empty() && self.readiness.is_some() && !self.is_ready()
+    pub fn is_unprotected(&self) -> bool {
+        self.status.is_some_and(|status| !status.is_protected)
     }
 
     /// Whether only a forced failover can move the namespace.
@@ -194,6 +212,10 @@ impl Replica<'_> {
         ) || (self.verification)
             .is_some_and(|v| v.state() == State::Different || 0 < v.dead_letters);
         match (self.backlog, self.window()) {
+            // The backlog then holds only writes that have not been acknowledged.
+            _ if self.is_guaranteed && !has_more => html! { "None" },
+            // Only the status shows whether the backlog is at risk.
+            _ if self.status.is_none() => self.missing(),
             (Some(backlog), _) if backlog.changes == 0 && has_more => self.missing(),
             (Some(backlog), _) => {
                 html! { (at_risk(Backlog { is_lower_bound: backlog.is_lower_bound || has_more, ..backlog })) }
@@ -234,5 +256,28 @@ pub(crate) fn at_risk(backlog: Backlog) -> String {
         (0, false) => "None".to_owned(),
         (changes, false) => format::counted(changes, "change"),
         (changes, true) => format!("≥ {}", format::counted(changes, "change")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_backlog_of_a_guaranteed_standby_is_not_at_risk() {
+        for (is_guaranteed, expected) in [(true, "None"), (false, "5 changes")] {
+            let replica = Replica {
+                cluster: "east",
+                readiness: None,
+                status: Some(&NamespaceStatus::default()),
+                is_guaranteed,
+                backlog: Some(Backlog {
+                    changes: 5,
+                    ..Default::default()
+                }),
+                verification: None,
+            };
+            assert_eq!(replica.at_risk().into_string(), expected);
+        }
     }
 }

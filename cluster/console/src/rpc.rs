@@ -26,6 +26,7 @@ macro_rules! service {
 service! { "temporal.api.workflowservice.v1.WorkflowService" in workflow:
     "DescribeNamespace" DescribeNamespaceRequest => DescribeNamespaceResponse,
     "ListNamespaces" ListNamespacesRequest => ListNamespacesResponse,
+    "UpdateNamespace" UpdateNamespaceRequest => UpdateNamespaceResponse,
 }
 
 service! { "temporal.server.api.adminservice.v1.AdminService" in admin:
@@ -50,7 +51,7 @@ service! { "meridian.failover.v1.FailoverService" in failover:
     "GetLedger" GetLedgerRequest => GetLedgerResponse,
     "GetOperation" GetOperationRequest => GetOperationResponse,
     "GetPlan" GetPlanRequest => GetPlanResponse,
-    "GetReadiness" GetReadinessRequest => GetReadinessResponse,
+    "GetStatus" GetStatusRequest => GetStatusResponse,
     "ListOperations" ListOperationsRequest => ListOperationsResponse,
     "ListPlans" ListPlansRequest => ListPlansResponse,
     "Preflight" PreflightRequest => PreflightResponse,

@@ -145,6 +145,7 @@ async fn route(visit: &Visit, path: &str) -> Result<Reply, Status> {
         return match path {
             "/switchover" => pages::moving::switch_over(visit).await,
             "/failover" => pages::moving::fail_over(visit).await,
+            "/protection" => pages::settings::apply(visit).await,
             "/ledger/accept" => pages::ledger::accept(visit).await,
             "/plans/new" => pages::new_plan::create(visit).await,
             "/plan/change" => pages::plan_action::apply(visit).await,
@@ -154,6 +155,8 @@ async fn route(visit: &Visit, path: &str) -> Result<Reply, Status> {
     let page = match path {
         "" => pages::overview::page(visit).await,
         "/namespace" => pages::namespace::page(visit).await,
+        "/protection" => pages::settings::page(visit, None).await,
+        "/timeline" => pages::timeline::page(visit).await,
         "/preflight" => pages::preflight::page(visit).await,
         "/switchover" => pages::moving::switchover_page(visit, None).await,
         "/failover" => pages::moving::failover_page(visit, None).await,

@@ -5,7 +5,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proto_failover::meridian::failover::v1::{GetReadinessRequest, Readiness};
+use proto_failover::meridian::failover::v1::{
+    GetStatusRequest, GetStatusResponse, NamespaceStatus,
+};
+use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetVerificationRequest, Verification,
 };
@@ -28,8 +31,9 @@ pub(crate) struct Snapshot {
     pub warnings: Vec<String>,
     /// By namespace id.
     pub verifications: BTreeMap<String, Vec<Verification>>,
-    /// By namespace id, one for each standby.
-    pub verdicts: BTreeMap<String, Vec<Readiness>>,
+    /// What `meridian status` prints, with the namespaces sorted by name. Empty if the page did not
+    /// wait for it.
+    pub status: GetStatusResponse,
 }
 
 impl Snapshot {
@@ -44,17 +48,14 @@ impl Snapshot {
             namespace: namespace.to_owned(),
             local_only: false,
         };
-        let readiness = GetReadinessRequest {
-            namespace: namespace.to_owned(),
-        };
         // These two hang with this cluster's history hosts or database. The verdicts do not.
         let status = visit.call_with(status, &[("meridian-include-writes", "1")]);
-        let (status, verification, readiness) = tokio::join!(
+        let (status, verification, verdicts) = tokio::join!(
             briefly(visit, timeout(STATUS_WAIT, status)),
             briefly(visit, timeout(STATUS_WAIT, visit.call(verification))),
-            briefly(visit, visit.call(readiness)),
+            briefly(visit, visit.call(status_request(namespace))),
         );
-        let is_complete = status.is_some() && verification.is_some() && readiness.is_some();
+        let is_complete = status.is_some() && verification.is_some() && verdicts.is_some();
         let (status, verification) = (
             status.and_then(Result::ok),
             verification.and_then(Result::ok),
@@ -64,7 +65,7 @@ impl Snapshot {
             is_complete,
             warnings: Vec::new(),
             verifications: BTreeMap::new(),
-            verdicts: BTreeMap::new(),
+            status: verdicts.transpose()?.unwrap_or_default(),
         };
         if let Some((metadata, status)) = status.transpose()? {
             snapshot.topology = Topology::measured(&status, visit.shared.options.shard_count);
@@ -73,14 +74,10 @@ impl Snapshot {
             let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
             snapshot.warnings = status.old_copies.into_iter().chain(warnings).collect();
         }
-        for verdict in readiness
-            .transpose()?
-            .into_iter()
-            .flat_map(|response| response.namespaces)
-        {
-            snapshot.topology.apply(&verdict);
-            let id = verdict.namespace_id.clone();
-            snapshot.verdicts.entry(id).or_default().push(verdict);
+        let namespaces = &mut snapshot.status.namespaces;
+        namespaces.sort_by(|a, b| a.namespace.cmp(&b.namespace));
+        for verdict in namespaces.iter().flat_map(|one| &one.standbys) {
+            snapshot.topology.apply(verdict);
         }
         match verification {
             Some(Ok(response)) => {
@@ -100,12 +97,26 @@ impl Snapshot {
         Ok(snapshot)
     }
 
+    pub fn status_of(&self, namespace: &str) -> Option<&NamespaceStatus> {
+        let all = &self.status.namespaces;
+        let index = all.binary_search_by_key(&namespace, |one| &one.namespace);
+        all.get(index.ok()?)
+    }
+
     /// When to refresh a page that shows this snapshot.
     pub fn refresh(&self) -> Duration {
         match self.is_complete {
             true => layout::REFRESH,
             false => Duration::ZERO,
         }
+    }
+}
+
+/// Requests the status of `namespace`, or of all namespaces if it is empty.
+pub(crate) fn status_request(namespace: &str) -> GetStatusRequest {
+    GetStatusRequest {
+        namespace: namespace.to_owned(),
+        wait: Some(time::duration_to_proto(STATUS_WAIT)),
     }
 }
 

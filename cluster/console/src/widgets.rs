@@ -6,6 +6,9 @@ use tonic::{Code, Status};
 
 use crate::{format, visit::Visit};
 
+/// A longer message is folded.
+const MESSAGE_CHARS_MAX: usize = 90;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tone {
     Good,
@@ -162,7 +165,7 @@ pub(crate) fn failed(status: &Status) -> Markup {
         Code::PermissionDenied => (Icon::Lock, "This needs permission"),
         _ => (Icon::Unknown, "Not available"),
     };
-    html! { div.empty { (icon) h3 { (title) } p { (sentence(&cause(status))) } } }
+    html! { div.empty { (icon) h3 { (title) } (folded(&cause(status))) } }
 }
 
 /// The text of an error. A refusal has the missing permission in its details.
@@ -187,8 +190,23 @@ pub(crate) fn prose(text: &str) -> Markup {
 
 /// Shows a server's message as a sentence. A leading name keeps its case.
 pub(crate) fn sentence(text: &str) -> Markup {
-    const WORDS: [&str; 10] = [
-        "a", "all", "both", "call", "cannot", "failover", "no", "the", "workers", "writes",
+    const WORDS: [&str; 16] = [
+        "a",
+        "after",
+        "arming",
+        "automatic",
+        "in",
+        "its",
+        "synchronous",
+        "all",
+        "both",
+        "call",
+        "cannot",
+        "failover",
+        "no",
+        "the",
+        "workers",
+        "writes",
     ];
     let is_word = text
         .split_once(' ')
@@ -199,6 +217,29 @@ pub(crate) fn sentence(text: &str) -> Markup {
         text.to_owned()
     };
     html! { (prose(&text)) @if !text.is_empty() && !text.ends_with('.') { "." } }
+}
+
+/// Shows the first clause of a server's long message, and the whole message on request.
+pub(crate) fn folded(text: &str) -> Markup {
+    let Some((limit, _)) = text.char_indices().nth(MESSAGE_CHARS_MAX) else {
+        return html! { @if !text.is_empty() { p.message { (sentence(text)) } } };
+    };
+    let start = &text[..limit];
+    let clause_end = [": ", "; ", ". ", ", so "]
+        .iter()
+        .filter_map(|mark| start.find(mark))
+        .min();
+    html! {
+        details.message {
+            summary {
+                @match clause_end {
+                    Some(end) => (sentence(&start[..end])),
+                    None => { (start.rsplit_once(' ').map_or(start, |(words, _)| words)) "…" }
+                }
+            }
+            p { (sentence(text)) }
+        }
+    }
 }
 
 /// The title of a page, below the links to its parents.
@@ -273,6 +314,20 @@ pub(crate) fn route(from: &str, to: &str) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_message_is_folded_after_its_first_clause() {
+        let cause = "é".repeat(MESSAGE_CHARS_MAX);
+        assert!(!folded(&cause).into_string().contains("<details"));
+        assert!(
+            folded(&format!("a{cause}"))
+                .into_string()
+                .contains("…</summary>")
+        );
+        let html = folded(&format!("call to <b>:7233 failed: {cause}")).into_string();
+        assert!(html.contains("<summary>Call to &lt;b&gt;:7233 failed.</summary>"));
+        assert!(html.contains(&cause));
+    }
 
     #[test]
     fn prose_marks_code_and_escapes_everything() {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::join_all;
 use maud::{Markup, html};
 use proto_failover::meridian::failover::v1::{
-    ClusterFacts, GetClusterFactsRequest, ListOperationsRequest,
+    ClusterFacts, GetClusterFactsRequest, ListOperationsRequest, ReadinessState,
 };
 use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
 use proto_replication::meridian::replication::v1::Verification;
@@ -15,7 +15,7 @@ use super::operation;
 use crate::{
     format,
     layout::{Page, Section},
-    plot,
+    plot, protection,
     readiness::{Namespace, Replica},
     snapshot::{Snapshot, briefly},
     url::{self, ROOT},
@@ -66,16 +66,16 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
     let body = html! {
         (heading(name, actions(visit, &namespace, &replica)))
         (tabs(name, "/namespace"))
-        div.notices { (choice(&namespace, target)) (reason(&replica)) (findings(replica.verification)) }
+        div.notices { (choice(&namespace, target)) (protection::notice(replica.status)) (findings(replica.verification)) }
         (figures(&namespace, &replica))
         (plots(visit, &namespace, target))
         // A new key discards the loaded report when the situation has changed.
         div #preflight data-load=(preflight)
-            data-key={ (namespace.failover_version) " " (replica.urgency().as_str_name()) } {
+            data-key={ (namespace.failover_version) " " (replica.urgency().as_str_name()) " " (replica.is_unprotected()) } {
             (widgets::card("Preflight", html! { a href=(preflight) { "Open" } },
                 widgets::empty(Icon::Spinner, "Running the checks", "This compares both clusters, and changes nothing.")))
         }
-        (workers(clusters, &facts))
+        (workers(clusters, &facts, &replica))
         (history)
     };
     Ok(Page::new(name, Section::Overview, body).refreshed(snapshot.refresh()))
@@ -97,7 +97,7 @@ pub(crate) fn subheading(name: &str, title: Markup, actions: Markup) -> Markup {
 pub(crate) fn tabs(name: &str, current: &str) -> Markup {
     html! {
         nav.tabs aria-label="Namespace" {
-            @for (path, title) in [("/namespace", "Status"), ("/ledger", "Ledger")] {
+            @for (path, title) in [("/namespace", "Status"), ("/timeline", "Timeline"), ("/protection", "Protection"), ("/ledger", "Ledger")] {
                 a href=(url::page(path, &[("namespace", name)])) aria-current=[(path == current).then_some("page")] {
                     (title)
                 }
@@ -148,21 +148,9 @@ async fn facts(visit: &Visit, namespace: &Namespace, cluster: &str) -> Facts {
     Some(response.map(|(_, facts)| facts))
 }
 
-fn reason(replica: &Replica) -> Markup {
-    let Some(readiness) = replica.readiness.filter(|found| !found.cause.is_empty()) else {
-        return html! {};
-    };
-    let title = if replica.is_ready() {
-        "Ready, but check this first"
-    } else {
-        "Not ready"
-    };
-    let body = html! { p { (widgets::sentence(&readiness.cause)) } p.muted { (widgets::sentence(&readiness.remedy)) } };
-    widgets::notice(Tone::Warn, title, body)
-}
-
 fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
     let at_risk = match replica.window() {
+        _ if replica.is_guaranteed => format!("Each write waits for {}", replica.cluster),
         Some(_) => format!(
             "Writes of this period may be missing in {}",
             replica.cluster
@@ -188,7 +176,12 @@ fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
     widgets::figures([
         ("Active cluster", html! { (namespace.active) }, settings),
         (
-            "Readiness",
+            "Protection now",
+            protection::badge(replica.status),
+            protection::configured(replica.status),
+        ),
+        (
+            "Switchover",
             replica.badge(),
             format!("To move to {}", replica.cluster),
         ),
@@ -244,7 +237,12 @@ fn plots(visit: &Visit, namespace: &Namespace, target: &str) -> Markup {
 }
 
 /// Shows through which of the two clusters workers poll each task queue.
-fn workers(clusters: [&String; 2], facts: &[Facts]) -> Markup {
+fn workers(clusters: [&String; 2], facts: &[Facts], replica: &Replica) -> Markup {
+    // Behind a load balancer, the server expects no worker at the standby.
+    let absent = match replica.state() {
+        Some(ReadinessState::Ready) => Tone::Neutral,
+        _ => Tone::Warn,
+    };
     let known = |side: usize| {
         facts[side]
             .iter()
@@ -265,7 +263,7 @@ fn workers(clusters: [&String; 2], facts: &[Facts]) -> Markup {
     let cell = |side: usize, is_polled: bool| match (known(side), is_polled) {
         (None, _) => widgets::state(Tone::Unknown, "Unknown"),
         (_, true) => widgets::state(Tone::Good, "Polling"),
-        (_, false) => widgets::state([Tone::Neutral, Tone::Warn][side], "No worker"),
+        (_, false) => widgets::state([Tone::Neutral, absent][side], "No worker"),
     };
     let rows = queues
         .iter()

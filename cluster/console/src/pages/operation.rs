@@ -147,7 +147,7 @@ pub(crate) fn forecast(report: &PreflightReport) -> Markup {
     widgets::card("Loss forecast", html! {}, figures)
 }
 
-fn kind(request: &StartOperationRequest) -> &'static str {
+pub(super) fn kind(request: &StartOperationRequest) -> &'static str {
     match request.kind() {
         OperationKind::Switchover => "Switchover",
         OperationKind::Forced => "Forced failover",
@@ -159,7 +159,7 @@ fn kind(request: &StartOperationRequest) -> &'static str {
     }
 }
 
-fn outcome(operation: &Operation) -> Markup {
+pub(super) fn outcome(operation: &Operation) -> Markup {
     let (tone, text) = match operation.outcome() {
         Outcome::Running => (Tone::Busy, "Running"),
         Outcome::Done | Outcome::Ready => (Tone::Good, "Done"),
@@ -196,6 +196,8 @@ fn conclusion(operation: &Operation, request: &StartOperationRequest) -> Markup 
             @if operation.outcome() == Outcome::Done {
                 @match &operation.switchover {
                     Some(result) => { "Writes were paused for " (format::wire_span(result.pause.as_ref())) "." }
+                    None if request.kind() == OperationKind::ContinueAlone => { "Its writes have one copy until the standby has caught up." }
+                    None if request.kind() == OperationKind::Automatic => { "The witness showed that " (to) " had every acknowledged write." }
                     None => { "Point clients and workers at " (to) ". Read the ledger once " (from) " has returned." }
                 }
             }

@@ -1,17 +1,18 @@
 //! The overview: the diagram, and a table of namespaces with the most urgent first.
 
 use maud::{Markup, html};
-use proto_failover::meridian::failover::v1::{GetAutomaticFailoverRequest, ReadinessState};
 use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tonic::Status;
 
+use super::timeline;
 use crate::{
     command::Command,
     diagram::diagram,
     format,
     layout::{Page, Section},
+    protection,
     readiness::{Namespace, Replica},
-    snapshot::{Snapshot, briefly},
+    snapshot::Snapshot,
     topology::Health,
     url::{self, ROOT},
     visit::Visit,
@@ -25,30 +26,24 @@ const WARNINGS_SHOWN: usize = 3;
 type Row<'a> = (&'a Namespace, Replica<'a>);
 
 pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
-    let (mut snapshot, namespaces, problems) =
-        tokio::try_join!(Snapshot::read(visit, ""), list(visit), problems(visit))?;
-    snapshot.warnings.extend(problems);
+    let (snapshot, namespaces) = tokio::try_join!(Snapshot::read(visit, ""), list(visit))?;
     let mut rows = Vec::from_iter(namespaces.iter().map(|n| (n, n.worst_replica(&snapshot))));
-    rows.sort_by_key(|(namespace, replica)| (replica.urgency(), &namespace.name));
+    rows.sort_by_key(|(namespace, replica)| {
+        (
+            !replica.is_unprotected(),
+            replica.urgency(),
+            &namespace.name,
+        )
+    });
     let body = html! {
-        (headline(visit, &rows))
+        (headline(visit, &snapshot, &rows))
         div.notices { (outages(visit, &snapshot, &rows)) (warnings(&snapshot)) }
-        (diagram(&snapshot.topology, &namespaces))
+        (diagram(&snapshot.topology, &snapshot.status, &namespaces))
         (namespace_table(visit, &rows))
-        (Command::new(visit, "replication status").flag("--watch", true))
+        (timeline::last_event(&snapshot.status))
+        (Command::new(visit, "status").flag("--watch", true))
     };
     Ok(Page::new("Overview", Section::Overview, body).refreshed(snapshot.refresh()))
-}
-
-/// Returns the problems that `meridian auto status` prints. If they are late, the refresh shows them.
-async fn problems(visit: &Visit) -> Result<Vec<String>, Status> {
-    let call = visit.call(GetAutomaticFailoverRequest::default());
-    let response = briefly(visit, call).await.transpose()?.unwrap_or_default();
-    Ok(response
-        .problems
-        .into_iter()
-        .map(|problem| problem.detail)
-        .collect())
 }
 
 async fn list(visit: &Visit) -> Result<Vec<Namespace>, Status> {
@@ -71,40 +66,13 @@ fn count<'a>(rows: &[Row<'a>], holds: impl Fn(&Replica<'a>) -> bool) -> usize {
     rows.iter().filter(|(_, replica)| holds(replica)).count()
 }
 
-/// Says in one sentence whether a failover is possible now.
-fn headline(visit: &Visit, rows: &[Row]) -> Markup {
+fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
     let replicated = count(rows, |replica| !replica.cluster.is_empty());
-    let is_in = |state| move |replica: &Replica| replica.state() == Some(state);
-    let (down, stranded) = (
-        count(rows, is_in(ReadinessState::ActiveDown)),
-        count(rows, Replica::is_stranded),
-    );
-    let (ready, not_ready) = (
-        count(rows, Replica::is_ready),
-        count(rows, Replica::is_not_ready),
-    );
-    let warned = ready - count(rows, is_in(ReadinessState::Ready));
-    let all = format::counted(replicated, "namespace");
-    let of = |part| match part == replicated {
-        true => all.clone(),
-        false => format!("{} of {all}", format::number(part)),
-    };
-    let (tone, text) = match () {
-        () if replicated == 0 => (Tone::Neutral, "No namespace is replicated".to_owned()),
-        () if 0 < down => (
-            Tone::Bad,
-            format!("The active cluster is down for {}", of(down)),
-        ),
-        () if 0 < not_ready => (
-            Tone::Warn,
-            format!("Not ready to fail over: {}", of(not_ready)),
-        ),
-        () if ready < replicated => (Tone::Busy, "Waiting for the other clusters".to_owned()),
-        () if 0 < warned => (
-            Tone::Warn,
-            format!("Ready to fail over, with warnings for {}", of(warned)),
-        ),
-        () => (Tone::Good, "Ready to fail over".to_owned()),
+    let stranded = count(rows, Replica::is_stranded);
+    let (tone, text) = if snapshot.status.namespaces.is_empty() && 0 < replicated {
+        (Tone::Busy, "Waiting for the other sites".to_owned())
+    } else {
+        protection::headline(&snapshot.status.namespaces)
     };
     let title = html! { span.headline.(tone.class()) { (tone.icon()) (text) } };
     let actions = html! {
@@ -134,9 +102,9 @@ fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
                 };
                 (widgets::notice(if is_active { Tone::Bad } else { Tone::Warn }, &title, html! {
                     @if is_active && name != visit.cluster() {
-                        p { "Its newest writes may be missing here. If it is only cut off, it still accepts writes." }
+                        p { "Its newest asynchronous writes may be missing here. If it is only cut off, it may still accept writes." }
                     }
-                    p.muted { (widgets::sentence(cause)) }
+                    (widgets::folded(cause))
                     @if is_active && name != visit.cluster() && !visit.is_read_only() {
                         a.button href=(url::page("/plans/new", &[("from", name), ("force_if_down", "on")])) {
                             "Plan a failover of all its namespaces"
@@ -149,17 +117,21 @@ fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
 }
 
 fn warnings(snapshot: &Snapshot) -> Markup {
-    let (shown, more) = snapshot
-        .warnings
-        .split_at(snapshot.warnings.len().min(WARNINGS_SHOWN));
+    let problems = snapshot
+        .status
+        .problems
+        .iter()
+        .map(|problem| &problem.detail);
+    let all = Vec::from_iter(snapshot.warnings.iter().chain(problems));
+    let (shown, more) = all.split_at(all.len().min(WARNINGS_SHOWN));
     let body = html! {
-        @for warning in shown { p { (widgets::sentence(warning)) } }
-        @if !more.is_empty() { p.muted { "The command below the table prints " (format::number(more.len())) " more." } }
+        @for text in shown { (widgets::folded(text)) }
+        @if !more.is_empty() {
+            details { summary { (format::number(more.len())) " more" } @for text in more { (widgets::folded(text)) } }
+        }
     };
     html! {
-        @if !shown.is_empty() {
-            (widgets::notice(Tone::Warn, &format::counted(snapshot.warnings.len(), "warning"), body))
-        }
+        @if !all.is_empty() { (widgets::notice(Tone::Warn, &format::counted(all.len(), "problem"), body)) }
     }
 }
 
@@ -168,7 +140,7 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
     let wanted = search.to_lowercase();
     let rows = Vec::from_iter(all.iter().filter(|(namespace, replica)| {
         namespace.name.to_lowercase().contains(&wanted)
-            && (show != "attention" || replica.is_not_ready())
+            && (show != "attention" || replica.is_unprotected())
     }));
     let pages = rows.len().div_ceil(ROWS).max(1);
     let page = visit.param("page").parse().unwrap_or(1).clamp(1, pages);
@@ -180,10 +152,14 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
     };
     let views = [
         ("", "All", all.len()),
-        ("attention", "Not ready", count(all, Replica::is_not_ready)),
+        (
+            "attention",
+            "Not protected",
+            count(all, Replica::is_unprotected),
+        ),
     ];
     let controls = html! {
-        nav.segments aria-label="Filter by readiness" {
+        nav.segments aria-label="Filter by protection" {
             @for (value, name, count) in views {
                 a href=(url::page("", &[("q", search), ("show", value)])) aria-current=[(value == show).then_some("true")] {
                     (name) " " span.muted { (format::number(count)) }
@@ -199,9 +175,9 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
     let shown = rows.iter().skip((page - 1) * ROWS).take(ROWS);
     let columns = [
         "Namespace",
-        "Readiness",
-        "Active",
-        "Standby",
+        "Protection now",
+        "Switchover",
+        "Active → standby",
         "Lag",
         "Data at risk",
         "Verification",
@@ -228,14 +204,20 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
 fn cells((namespace, replica): &Row) -> [Markup; 7] {
     [
         html! { a.name href=(url::namespace(&namespace.name)) { (namespace.name) } },
+        if replica.cluster.is_empty() && !replica.is_unprotected() {
+            html! { span.muted { "–" } }
+        } else {
+            html! { (protection::badge(replica.status)) small { (protection::configured(replica.status)) } }
+        },
         html! {
             (replica.badge())
-            @if let Some(readiness) = replica.readiness.filter(|found| !found.cause.is_empty() && !replica.cluster.is_empty()) {
-                small { (widgets::sentence(&readiness.cause)) }
-            }
+            @if let Some(status) = replica.status { (widgets::folded(&status.cause)) }
         },
-        html! { (namespace.active) },
-        html! { span.muted { @if namespace.standbys.is_empty() { "–" } (namespace.standbys.join(", ")) } },
+        if namespace.standbys.is_empty() {
+            html! { (namespace.active) }
+        } else {
+            widgets::route(&namespace.active, &namespace.standbys.join(", "))
+        },
         replica.lag(),
         replica.at_risk(),
         replica.verified(),

@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use proto_failover::meridian::failover::v1::{
-    GetReadinessRequest, Plan, PlanStepState, Readiness, ReadinessState, Verdict,
+    Plan, PlanStepState, Readiness, ReadinessState, Verdict,
 };
 use proto_messages::time;
 
-use crate::{format, readiness, visit::Visit, widgets};
+use crate::{format, readiness, snapshot::status_request, visit::Visit, widgets};
 
 /// One row for each state among the namespaces that have yet to move.
 pub(crate) async fn card(visit: &Visit, plan: &Plan) -> Markup {
-    let all = match visit.call(GetReadinessRequest::default()).await {
-        Ok(response) => response.namespaces,
+    let all = match visit.call(status_request("")).await {
+        Ok(response) => {
+            Vec::from_iter(response.namespaces.into_iter().flat_map(|one| one.standbys))
+        }
         Err(status) => return widgets::card("Forecast", html! {}, widgets::failed(&status)),
     };
     let steps = plan.steps.iter();
@@ -35,7 +37,7 @@ pub(crate) async fn card(visit: &Visit, plan: &Plan) -> Markup {
         [
             html! {
                 (readiness::badge(first))
-                @if !first.cause.is_empty() { small { (widgets::sentence(&first.cause)) } }
+                (widgets::folded(&first.cause))
             },
             html! { (format::number(group.len())) },
             html! { (loss(group)) },

@@ -87,6 +87,8 @@ async fn pages_escape_user_text_and_forbid_inline_code() {
         ("/ledger?namespace=NAME&workflow_id=NAME", 200),
         ("/branches?namespace=NAME&workflow_id=NAME", 200),
         ("/plans/new?name=NAME&select=NAME", 200),
+        ("/timeline?namespace=NAME", 200),
+        ("/protection?namespace=NAME&reason=NAME", 200),
         ("/audit", 200),
     ] {
         let line = format!("GET /console{}", page.replace("NAME", &encoded));
@@ -231,6 +233,18 @@ async fn a_reader_changes_nothing() {
         );
     }
     assert_eq!(outcomes(&west, &reader).await, []);
+    let owner = issuer.with(&["temporal-system:read", "orders:admin"]);
+    for token in [&reader, &owner] {
+        let headers = format!("{OWN_PAGE}Authorization: {token}\r\n");
+        let refused = send(
+            &west,
+            "POST /console/protection",
+            &headers,
+            "namespace=orders&change=sync",
+        )
+        .await;
+        assert_eq!(refused.status, 403, "{refused:?}");
+    }
 
     let admin = issuer.with(&["temporal-system:admin"]);
     for (token, send_again, expected) in [
@@ -291,5 +305,25 @@ async fn the_audit_page_describes_a_failover_in_words() {
         page.contains("The active cluster changed from west to east in forced failover")
     })
     .await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_unsafe_or_invalid_change_of_protection_is_rejected() {
+    let (west, east) = pair(|_| {}).await;
+    for (change, problem) in [
+        ("async&confirm=order", "must be the name of the namespace"),
+        ("enable", "system.witnessAddress"),
+        ("enable&interval=soon", "is not a duration"),
+        ("disable&until=2h", "Automatic failover is off"),
+        ("override", "The change must be"),
+    ] {
+        let form = format!("namespace=orders&change={change}");
+        let rejected = send(&west, "POST /console/protection", OWN_PAGE, &form).await;
+        assert!(
+            rejected.status == 400 && rejected.body.contains(problem),
+            "{rejected:?}"
+        );
+    }
     stop([west, east]).await;
 }
