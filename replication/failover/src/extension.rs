@@ -41,6 +41,7 @@ use crate::{local::LocalCluster, operation::log::OperationLog};
 mod access;
 mod changed_namespaces;
 mod comparison;
+mod forwarded;
 mod full_pass;
 mod mark_complete;
 pub(crate) mod peers;
@@ -90,9 +91,6 @@ impl Extension {
     }
 }
 
-/// Marks a call that another cluster passed on; it is not passed on again.
-const PASSED_ON: &str = "meridian-passed-on";
-
 impl Extension {
     /// The cluster that has to answer instead of this one: where the namespace is active.
     fn elsewhere<T>(
@@ -102,7 +100,7 @@ impl Extension {
     ) -> Option<ClusterName> {
         let namespace = namespace?;
         let here = self.0.cluster.clusters.current_name();
-        let passed_on = access::is_last_hop(request);
+        let passed_on = forwarded::is_last_hop(request);
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
@@ -183,7 +181,7 @@ pub(crate) fn passed_on<T>(request: Request<T>) -> Request<T> {
     let mut on = Request::new(message);
     *on.metadata_mut() = origin::onward(&given);
     on.metadata_mut()
-        .insert(PASSED_ON, AsciiMetadataValue::from_static("1"));
+        .insert(forwarded::PASSED_ON, AsciiMetadataValue::from_static("1"));
     remotes::add_version_headers(&mut on);
     on
 }
@@ -195,7 +193,7 @@ impl ReplicationExtensionService for Extension {
         request: Request<GetReplicationStatusRequest>,
     ) -> Result<Response<GetReplicationStatusResponse>, Status> {
         let receivers = &request.get_ref().remote_clusters;
-        access::check_own_link(&request, "GetReplicationStatus", receivers).await?;
+        forwarded::check_own_link(&request, "GetReplicationStatus", receivers).await?;
         let mut answer = Response::new(self.replication_status(&request).await);
         self.warn(&request, answer.metadata_mut());
         Ok(answer)
@@ -209,7 +207,7 @@ impl ReplicationExtensionService for Extension {
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
         let receiver = std::slice::from_ref(&request.get_ref().remote_cluster);
-        access::check_own_link(&request, "ListUnreplicated", receiver).await?;
+        forwarded::check_own_link(&request, "ListUnreplicated", receiver).await?;
         // The empty id selects all namespaces, including those that a cluster does not share.
         if namespace.is_none() && self.is_from_other_cluster(&request) {
             return Err(status::namespace_not_found(&request.get_ref().namespace_id));

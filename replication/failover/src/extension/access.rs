@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use cluster_authorization::Caller;
-use cluster_rpc::guard::{AuthenticatedPeer, check_speaks_for, not_shared};
+use cluster_rpc::guard::{AuthenticatedPeer, not_shared};
 use namespaces::Namespace;
 use replication_peer::dlq::unavailable;
 use tonic::{Request, Status};
 
-use super::{Extension, PASSED_ON};
-
-pub(super) const SERVICE: &str = "meridian.replication.v1.ReplicationExtensionService";
+use super::Extension;
 
 impl Extension {
     /// Whether the caller may ask about the namespace: a cluster only about those that it shares.
@@ -59,37 +56,6 @@ impl Extension {
             .map_err(unavailable)?;
         self.check_peer(request, found.as_deref()).map(|()| found)
     }
-}
-
-/// Returns the caller, if it is a cluster that may read only its own link.
-pub(super) fn limited_cluster<T>(request: &Request<T>) -> Option<&Caller> {
-    request
-        .extensions()
-        .get::<Caller>()
-        .filter(|caller| caller.is_limited_cluster())
-}
-
-/// Rejects a limited cluster's request about replication to another cluster. An empty list of
-/// `receivers` selects all clusters.
-pub(super) async fn check_own_link<T>(
-    request: &Request<T>,
-    method: &str,
-    receivers: &[String],
-) -> Result<(), Status> {
-    let is_own = !receivers.is_empty()
-        && receivers
-            .iter()
-            .all(|name| check_speaks_for(request.extensions(), name).is_ok());
-    match limited_cluster(request) {
-        Some(caller) if !is_own => caller.check_admin(SERVICE, method).await,
-        _ => Ok(()),
-    }
-}
-
-/// Whether the request must not be forwarded. A limited cluster could omit the header, and would
-/// then act in a third cluster with the rights of this one.
-pub(super) fn is_last_hop<T>(request: &Request<T>) -> bool {
-    request.metadata().contains_key(PASSED_ON) || limited_cluster(request).is_some()
 }
 
 /// PostgreSQL cannot be asked for a text with NUL.

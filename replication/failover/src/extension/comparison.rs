@@ -9,7 +9,7 @@ use tonic::{Request, Status};
 
 use super::{
     Extension,
-    access::{SERVICE, check_own_link, is_last_hop},
+    forwarded::{SERVICE, check_own_link, is_last_hop},
 };
 
 impl Extension {

@@ -19,7 +19,7 @@ use tonic::{Request, Status, metadata::MetadataMap};
 
 use super::{
     BEHIND, Extension,
-    access::is_last_hop,
+    forwarded::is_last_hop,
     passed_on,
     verification::{failure_reason, unknown},
 };

@@ -8,7 +8,7 @@ use proto_replication::meridian::replication::v1::{
 use replication_peer::releases;
 use tonic::Request;
 
-use super::{Extension, access::limited_cluster, passed_on, peers};
+use super::{Extension, forwarded::limited_cluster, passed_on, peers};
 use crate::local::LocalCluster;
 
 /// Asks for the write counters in `ShardStatus.writes`, which cost a second call to each history host.

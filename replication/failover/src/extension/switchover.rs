@@ -13,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, codegen::BoxStream};
 use tracing::Instrument;
 
-use super::{BEHIND, Extension, PASSED_ON, passed_on};
+use super::{BEHIND, Extension, forwarded::PASSED_ON, passed_on};
 use crate::{
     machine::handover::{Handover, progress::Progress},
     operation::journal::Journal,
