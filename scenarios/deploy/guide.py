@@ -203,6 +203,9 @@ def check_witness_and_balancer(network: Network) -> None:
     third.start("env", f"ADMIN_SOCKET={third.home}/admin.sock", "haproxy", "-f", pair / "haproxy.cfg")
     meridian(f"pair connect {profile(pair, 'east')} --also-profile north")
     run_workflows_as_client(pair, third.address)
+    # The worker has polled only the active cluster.
+    preflight = f"preflight -n orders --to north {profile(pair, 'north')}"
+    wait_for("no worker is expected at north", lambda: "declared to follow" in meridian(preflight))
     require_failure(f"namespace list --address {third.address}:7230 {certificate(pair, 'client')}", 4, "certificate")
     meridian(f"namespace update --durability sync {profile(pair, 'east')}")
     meridian(f"auto enable -n orders {profile(pair, 'east')}")
