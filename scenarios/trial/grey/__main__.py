@@ -65,7 +65,9 @@ def describe(outcome: Outcome) -> str:
 
 async def run_cells(deployment: Deployment, arguments: argparse.Namespace, outcomes: list[Outcome]) -> None:
     # SIGTERM stops the servers as Ctrl-C does.
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
+    task = asyncio.current_task()
+    assert task is not None
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     # The SDK would log each retry. The clients' record has the errors.
     Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=None)))
     await deployment.start()
@@ -90,7 +92,7 @@ def main() -> int:
     try:
         with ExitStack() as stack:
             asyncio.run(run_cells(Deployment(stack, binary, folder), arguments, outcomes))
-    except (Exception, KeyboardInterrupt) as raised:  # noqa: BLE001 - the report includes the cells that finished
+    except (Exception, KeyboardInterrupt, asyncio.CancelledError) as raised:  # noqa: BLE001 - the report includes the cells that finished
         traceback.print_exc()
         error = repr(raised)
     passed_cells = sum(not outcome.violations for outcome in outcomes)

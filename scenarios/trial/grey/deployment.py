@@ -160,7 +160,8 @@ class Deployment:
     async def _start_site(self, site: Site) -> None:
         home = self.pair / site.name
         witness = ",".join(f"{WITNESS}:{port}" for port in WITNESS_PORTS)
-        (home / "settings.yaml").write_text(json.dumps({"system.witnessAddress": [{"value": witness}]}))
+        settings = home / "settings.yaml"
+        settings.write_text(settings.read_text().replace(f"{WITNESS}:7230", witness))
         own = {"certFile": f"{site.name}.pem", "keyFile": f"{site.name}.key"}
         internode = {
             "server": {**own, "clientCaFiles": ["ca.pem"], "requireClientAuth": True},

@@ -127,7 +127,7 @@ def flapping(rules: Callable[[Target], list[Rule]]) -> Injection:
 
 @asynccontextmanager
 async def lose_connections(target: Target) -> AsyncIterator[None]:
-    target.deployment.network.forget_connections(frozenset(target.site.hosts))
+    target.deployment.network.forget_connections(target.site.machines)
     yield
 
 

@@ -282,6 +282,9 @@ fn settings(layout: &Layout) -> Vec<String> {
         lines.push(format!(
             "system.witnessAddress: [{{ value: \"{host}:7230\" }}]"
         ));
+        // With Temporal's defaults, the polls of a lost connection take tasks for 70 s.
+        lines.push("frontend.keepAliveTime: [{ value: 3s }]".to_owned());
+        lines.push("frontend.keepAliveTimeout: [{ value: 5s }]".to_owned());
     }
     if layout.balancer.is_some() {
         // The balancer follows only this namespace.

@@ -169,7 +169,9 @@ impl ServeOptions {
     /// For processes of the same cluster.
     pub const fn internal() -> Self {
         Self {
-            ping_every: Duration::from_secs(10),
+            // Each poll on a lost connection can take a task. Together these are below a workflow
+            // task's default timeout, so the retry of that task finds no such poll.
+            ping_every: Duration::from_secs(3),
             ping_timeout: Duration::from_secs(5),
             idle_max: None,
             age_max: None,
