@@ -310,6 +310,8 @@ def the_controls_change_the_protection(site: Site) -> None:
 
 
 def a_dead_witness_disarms_failover(site: Site) -> None:
+    site.witness.process.send_signal(signal.SIGSTOP)
+    wait_for("a page load shows the verdict", lambda: "(not armed)" in site.west.first_page())
     site.witness.kill()
     wait_until_shown(site, ".witness .badge", "Unavailable")
     site.viewer.see("Not protected: 1 of 2", "(not armed)")

@@ -55,11 +55,11 @@ class Witness:
         tls = ["--tls-cert", "certs/witness.pem", "--tls-key", "certs/witness.key", "--tls-client-ca", "certs/ca.pem"]
         with (self._folder / "witness.log").open("ab") as log:
             command = [str(self._binary), "witness", "--listen", self.address, *tls]
-            self._process = subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log)
+            self.process = subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log)
 
     def kill(self) -> None:
-        self._process.kill()
-        self._process.wait()
+        self.process.kill()
+        self.process.wait()
 
 
 class Cluster:
@@ -163,6 +163,12 @@ class Cluster:
 
     def active_cluster(self, namespace: str) -> str:
         return str(self.cli("namespace", "describe", "--namespace", namespace)["active_cluster"])
+
+    def first_page(self) -> str:
+        """The overview, before any refresh by the script."""
+        request = urllib.request.Request(f"{self.url}/console", headers={"Authorization": f"Bearer {self._token}"})
+        with http.open(request, timeout=TIMEOUT) as response:
+            return str(response.read().decode())
 
     def post(self, *segments: str, body: object) -> Any:
         """Calls the HTTP API below /namespaces."""

@@ -1,7 +1,8 @@
 //! Reads the state of all clusters with bulk calls and stored results.
 //!
-//! A frozen cluster delays these calls by seconds. A page load therefore waits only briefly and then
-//! shows the peers as being checked. The script's refresh, which follows immediately, waits in full.
+//! A frozen site delays these calls by seconds. A page load waits for the status as long as
+//! `meridian status` does, and only briefly for the backlogs and the verification results. The
+//! script's refresh, which follows immediately, waits in full.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -31,8 +32,7 @@ pub(crate) struct Snapshot {
     pub warnings: Vec<String>,
     /// By namespace id.
     pub verifications: BTreeMap<String, Vec<Verification>>,
-    /// What `meridian status` prints, with the namespaces sorted by name. Empty if the page did not
-    /// wait for it.
+    /// What `meridian status` prints, with the namespaces sorted by name.
     pub status: GetStatusResponse,
 }
 
@@ -48,14 +48,18 @@ impl Snapshot {
             namespace: namespace.to_owned(),
             local_only: false,
         };
+        let mut verdicts = status_request(namespace);
+        if !visit.is_refresh() {
+            verdicts.wait = None;
+        }
         // These two hang with this cluster's history hosts or database. The verdicts do not.
         let status = visit.call_with(status, &[("meridian-include-writes", "1")]);
         let (status, verification, verdicts) = tokio::join!(
             briefly(visit, timeout(STATUS_WAIT, status)),
             briefly(visit, timeout(STATUS_WAIT, visit.call(verification))),
-            briefly(visit, visit.call(status_request(namespace))),
+            visit.call(verdicts),
         );
-        let is_complete = status.is_some() && verification.is_some() && verdicts.is_some();
+        let is_complete = status.is_some() && verification.is_some();
         let (status, verification) = (
             status.and_then(Result::ok),
             verification.and_then(Result::ok),
@@ -65,7 +69,7 @@ impl Snapshot {
             is_complete,
             warnings: Vec::new(),
             verifications: BTreeMap::new(),
-            status: verdicts.transpose()?.unwrap_or_default(),
+            status: verdicts?,
         };
         if let Some((metadata, status)) = status.transpose()? {
             snapshot.topology = Topology::measured(&status, visit.shared.options.shard_count);
@@ -74,6 +78,7 @@ impl Snapshot {
             let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
             snapshot.warnings = status.old_copies.into_iter().chain(warnings).collect();
         }
+        snapshot.topology.apply_reports(&snapshot.status.clusters);
         let namespaces = &mut snapshot.status.namespaces;
         namespaces.sort_by(|a, b| a.namespace.cmp(&b.namespace));
         for verdict in namespaces.iter().flat_map(|one| &one.standbys) {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proto_failover::meridian::failover::v1::{Readiness, ReadinessState};
+use proto_failover::meridian::failover::v1::{ClusterStatus, Readiness, ReadinessState};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusResponse, NamespaceStatus, PeerStatus, ShardStatus,
@@ -130,6 +130,19 @@ impl Topology {
 
     pub fn peer(&self, name: &str) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.cluster.name == name)
+    }
+
+    /// Marks the unchecked peers that have sent no report for the status.
+    pub fn apply_reports(&mut self, reports: &[ClusterStatus]) {
+        for Peer { cluster, .. } in &mut self.peers {
+            let report = reports.iter().find(|report| report.name == cluster.name);
+            if let Some(report) = report
+                && !report.error.is_empty()
+                && cluster.health == Health::Checking
+            {
+                cluster.health = Health::Unreachable(report.error.clone());
+            }
+        }
     }
 
     /// Marks the cluster that a verdict finds down, unless its fault is known already.

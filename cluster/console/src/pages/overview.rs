@@ -69,11 +69,7 @@ fn count<'a>(rows: &[Row<'a>], holds: impl Fn(&Replica<'a>) -> bool) -> usize {
 fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
     let replicated = count(rows, |replica| !replica.cluster.is_empty());
     let stranded = count(rows, Replica::is_stranded);
-    let (tone, text) = if snapshot.status.namespaces.is_empty() && 0 < replicated {
-        (Tone::Busy, "Waiting for the other sites".to_owned())
-    } else {
-        protection::headline(&snapshot.status.namespaces)
-    };
+    let (tone, text) = protection::headline(&snapshot.status.namespaces);
     let title = html! { span.headline.(tone.class()) { (tone.icon()) (text) } };
     let actions = html! {
         @if 0 < replicated && stranded == 0 && !visit.is_read_only() {
