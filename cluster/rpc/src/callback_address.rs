@@ -11,7 +11,7 @@ pub static ALLOWED: Key<Vec<CallbackAddress>> = Key::new(
     "callback.allowedAddresses",
     Vec::new(),
     "Allowed targets of completion callbacks, checked when a callback is attached and before each call. Each entry has a `Pattern` for host and port (`*` matches any text) and `AllowInsecure` to permit plain HTTP.",
-);
+).per_namespace();
 
 /// Addresses that callbacks may lead to.
 #[derive(Clone, Debug, PartialEq)]

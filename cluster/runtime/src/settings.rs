@@ -26,13 +26,6 @@ pub const UNLIMITED: usize = i32::MAX as usize;
 /// Stands for "no limit" in a duration, and can be added to any instant.
 pub const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 
-/// Keys that are read for a namespace, and do not declare it with [`Key::per_namespace`] yet.
-const UNDECLARED_PER_NAMESPACE: [&str; 3] = [
-    "callback.allowedAddresses",
-    "worker.failoverWebhookSecretFile",
-    "worker.failoverWebhookUrl",
-];
-
 /// A setting: `static RPS: Key<f64> = Key::new("frontend.rps", 2400.0, "Requests per second per host.");`
 #[derive(Debug)]
 pub struct Key<T> {
@@ -212,9 +205,6 @@ impl<T: Setting + std::fmt::Debug> AnyKey for Key<T> {
     }
 
     fn scope(&self) -> KeyScope {
-        if UNDECLARED_PER_NAMESPACE.contains(&self.name) {
-            return KeyScope::Namespace;
-        }
         self.scope
     }
 }
@@ -307,9 +297,7 @@ impl Settings {
         // The reference and the loader's warnings rely on the declared scope. Calls without a
         // namespace pass an empty name, which no constraint matches.
         debug_assert!(
-            namespace.is_empty()
-                || KeyScope::Namespace <= key.scope
-                || UNDECLARED_PER_NAMESPACE.contains(&key.name),
+            namespace.is_empty() || KeyScope::Namespace <= key.scope,
             "declare {} with `per_namespace`",
             key.name
         );

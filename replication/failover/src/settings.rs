@@ -35,13 +35,13 @@ pub(crate) static WEBHOOK_URL: Key<String> = Key::new(
     "worker.failoverWebhookUrl",
     String::new(),
     "URL that receives a signed POST request when a namespace becomes active in this cluster. Empty disables the webhook.",
-);
+).per_namespace();
 
 pub(crate) static WEBHOOK_SECRET_FILE: Key<String> = Key::new(
     "worker.failoverWebhookSecretFile",
     String::new(),
     "File on the worker hosts with the secret that signs the failover webhook. The webhook requires it.",
-);
+).per_namespace();
 
 /// The live settings of this crate.
 pub static SETTINGS: &[&dyn AnyKey] = &[
