@@ -8,6 +8,7 @@ mod delivery;
 mod describe;
 mod operate;
 mod options;
+mod priority;
 mod record;
 mod replica;
 mod request;
@@ -27,7 +28,8 @@ pub(crate) use self::{
     apply::{dispatch_again, fail_started, restart_clocks},
     attempt::{set_request_ids, set_worker_version, start_eager},
     describe::{activity_state, paused_types},
-    options::{check_priority, is_same_priority, snake_case, validate_priority},
+    options::{check_priority, is_same_priority, snake_case},
+    priority::validate_priority,
     record::{pause, read_pause},
     schedule::scheduled,
     state::Earlier,

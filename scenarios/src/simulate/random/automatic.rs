@@ -90,7 +90,7 @@ impl Episode {
     /// Replaces the first fault with a grey one, on which the others then pile up.
     pub(super) fn begin_with_grey_fault(&mut self, random: &Random) {
         let (fault, _, run_ms) = &mut self.faults[0];
-        *fault = Fault::Grey(GreyFault::draw(random));
+        *fault = Fault::Grey(pick(random, &GreyFault::ALL));
         // Hosts withdraw, and shards count as unserved, later than a cluster counts as dead.
         *run_ms *= 2;
         // A database or link that fails at random can do so just after a correct `armed`.
@@ -160,7 +160,7 @@ impl Episode {
     }
 }
 
-pub(super) fn run(ms: u64) -> String {
+fn run(ms: u64) -> String {
     format!(r#"do = "run", for = "{ms}ms""#)
 }
 

@@ -1,9 +1,5 @@
 //! The faults of a random drill that leave a cluster running, but partly broken.
 
-use cluster_runtime::Random;
-
-use super::automatic::{pick, run};
-
 /// The keys of `[world]` for these faults: two hosts for each service.
 pub(super) const WORLD: &str = r#"store = "postgres"
 processes = ["frontend+history+matching+worker", "frontend+history+matching+worker"]
@@ -24,22 +20,18 @@ pub(super) enum GreyFault {
 }
 
 impl GreyFault {
-    pub(super) fn draw(random: &Random) -> Self {
-        use GreyFault::*;
-        let faults = [
-            FullVolume,
-            FailingDatabase,
-            SlowDatabase,
-            FrozenHost,
-            HostWithoutDatabase,
-            LostConnections,
-            LossyLink,
-            SlowLink,
-            FlappingLink,
-            RollingRestart,
-        ];
-        pick(random, &faults)
-    }
+    pub(super) const ALL: [Self; 10] = [
+        Self::FullVolume,
+        Self::FailingDatabase,
+        Self::SlowDatabase,
+        Self::FrozenHost,
+        Self::HostWithoutDatabase,
+        Self::LostConnections,
+        Self::LossyLink,
+        Self::SlowLink,
+        Self::FlappingLink,
+        Self::RollingRestart,
+    ];
 
     pub(super) fn steps(self, cluster: &str) -> Vec<String> {
         let in_cluster = |keys: &str| vec![format!(r#"{keys}, cluster = "{cluster}""#)];
@@ -57,7 +49,12 @@ impl GreyFault {
             Self::SlowLink => vec![r#"do = "delay", by = "300ms""#.to_owned()],
             Self::FlappingLink => ["partition", "heal", "partition", "heal"]
                 .into_iter()
-                .flat_map(|action| [format!(r#"do = "{action}""#), run(5_000)])
+                .flat_map(|action| {
+                    [
+                        format!(r#"do = "{action}""#),
+                        r#"do = "run", for = "5000ms""#.to_owned(),
+                    ]
+                })
                 .collect(),
         }
     }

@@ -15,9 +15,6 @@ use crate::{
     view::normal_queue,
 };
 
-/// Bytes of a fairness key.
-const FAIRNESS_KEY_MAX: usize = 64;
-
 /// Changes the options of activities, from their next attempt on; timeouts count for the present one, too.
 #[derive(Clone, Debug)]
 pub struct UpdateActivityOptions {
@@ -220,24 +217,7 @@ pub(crate) fn is_same_priority(a: Option<&Priority>, b: Option<&Priority>) -> bo
 
 /// Refuses a priority that makes no sense.
 pub(crate) fn check_priority(priority: Option<&Priority>) -> Result<(), Refusal> {
-    validate_priority(priority).map_err(|fault| Refusal::Invalid(fault.into()))
-}
-
-/// Like [`check_priority`], with Temporal's message as the error.
-pub(crate) fn validate_priority(priority: Option<&Priority>) -> Result<(), &'static str> {
-    let Some(priority) = priority else {
-        return Ok(());
-    };
-    let fault = if priority.priority_key < 0 {
-        "priority key can't be negative"
-    } else if priority.fairness_key.len() > FAIRNESS_KEY_MAX {
-        "fairness key length exceeds limit"
-    } else if priority.fairness_weight < 0.0 {
-        "must be greater than zero"
-    } else {
-        return Ok(());
-    };
-    Err(fault)
+    super::validate_priority(priority).map_err(|fault| Refusal::Invalid(fault.into()))
 }
 
 impl ActivityInfo {
