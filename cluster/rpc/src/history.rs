@@ -16,12 +16,15 @@ use tonic::{IntoRequest, Response, Status, codec::CompressionEncoding, transport
 
 use crate::{
     channel::{Channels, INTERNAL_MESSAGE_BYTES_MAX},
-    route::{Route, Target},
+    route::{RETRY_WITHIN, Route, Target},
     status, trace,
 };
 
 /// The deadline of a call that waits for visibility. A host gives up sooner.
 const AWAIT_VISIBILITY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A heartbeat has no id, so a late retry would overwrite a newer one. A caller needs longer than this
+/// to give up on a silent connection and send the next heartbeat.
+const HEARTBEAT_RETRY_WITHIN: Duration = Duration::from_millis(1_500);
 
 /// Calls the history service, wherever the workflow's shard is. Cheap to clone.
 ///
@@ -143,9 +146,10 @@ fn of_token(token: &[u8]) -> Option<Cow<'_, str>> {
         .map(|t| Cow::from(t.workflow_id))
 }
 
-/// Each line: method, request, answer, and where the request names its workflow.
+/// Each line: method, request, answer, where the request names its workflow, and any shorter limit
+/// on retries.
 macro_rules! by_workflow {
-    ($($method:ident($request:ident) -> $answer:ty, |$r:ident| $workflow:expr;)*) => {
+    ($($method:ident($request:ident) -> $answer:ty, |$r:ident| $workflow:expr $(, retry_within = $limit:expr)?;)*) => {
         impl HistoryClient {$(
             #[doc = concat!("`", stringify!($method), "` at the owner of the workflow's shard.")]
             pub fn $method(&self, request: impl IntoRequest<$request>) -> impl Future<Output = Result<$answer, Status>> {
@@ -153,7 +157,7 @@ macro_rules! by_workflow {
                 let request = Box::new(request.into_request());
                 async move {
                     let key = |$r: &$request| self.key(&$r.namespace_id, $workflow);
-                    let call = self.0.route.call_copies(key, &request, |target, request| {
+                    let call = self.0.route.call_copies(key, &request, RETRY_WITHIN$(.min($limit))?, |target, request| {
                         let $r: &$request = request.get_ref();
                         trace::record_workflow(|| $workflow);
                         let request = Box::new(request);
@@ -217,7 +221,7 @@ by_workflow! {
     respond_workflow_task_failed(RespondWorkflowTaskFailedRequest) -> Empty,
         |r| r.request.as_ref().and_then(|q| of_token(&q.task_token));
     record_activity_task_heartbeat(RecordActivityTaskHeartbeatRequest) -> api::RecordActivityTaskHeartbeatResponse,
-        |r| r.request.as_ref().and_then(|q| of_token(&q.task_token));
+        |r| r.request.as_ref().and_then(|q| of_token(&q.task_token)), retry_within = HEARTBEAT_RETRY_WITHIN;
     respond_activity_task_completed(RespondActivityTaskCompletedRequest) -> Empty,
         |r| r.request.as_ref().and_then(|q| of_token(&q.task_token));
     respond_activity_task_failed(RespondActivityTaskFailedRequest) -> Empty,

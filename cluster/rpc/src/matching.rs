@@ -20,7 +20,7 @@ use tonic::{IntoRequest, Response, Status, codec::CompressionEncoding, transport
 
 use crate::{
     channel::{Channels, INTERNAL_MESSAGE_BYTES_MAX},
-    route::{Route, Target},
+    route::{RETRY_WITHIN, Route, Target},
     status, trace,
 };
 
@@ -150,7 +150,7 @@ macro_rules! by_partition {
                     let key = |$r: &$request, partition| key(&$r.namespace_id, $queue, $kind, partition);
                     let call = |attempt: Attempt| {
                         let key = move |r: &$request| key(r, attempt.partition);
-                        self.route.call_copies(key, &request, move |target, mut request| {
+                        self.route.call_copies(key, &request, RETRY_WITHIN, move |target, mut request| {
                             request.get_mut().partition = attempt.partition;
                             attempt.shorten(&mut request);
                             let request = Box::new(request);

@@ -26,7 +26,7 @@ use crate::{
 
 /// Covers the time in which a dead member is noticed and its keys find a new owner.
 const RETRY: Policy = Policy::exponential(Duration::from_millis(20), Duration::from_millis(400));
-const RETRY_WITHIN: Duration = Duration::from_secs(8);
+pub(crate) const RETRY_WITHIN: Duration = Duration::from_secs(8);
 /// Where nobody else could take over only a service that starts or re-reads its shard is waited for; a
 /// longer wait would hold up a shutdown.
 const RETRY_ALONE_WITHIN: Duration = Duration::from_secs(1);
@@ -98,14 +98,15 @@ impl<S: ?Sized> Route<S> {
         T: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        self.call_copies(key, &request, op).await
+        self.call_copies(key, &request, RETRY_WITHIN, op).await
     }
 
-    /// The same with a request that stays the caller's.
+    /// The same with a request that stays the caller's, and no attempt later than `retry_within`.
     pub(crate) async fn call_copies<T, R, F>(
         &self,
         key: impl Fn(&T) -> Result<String, Status>,
         request: &Request<T>,
+        retry_within: Duration,
         op: impl Fn(Target<S>, Request<T>) -> F,
     ) -> Result<Response<R>, Status>
     where
@@ -113,9 +114,9 @@ impl<S: ?Sized> Route<S> {
         F: Future<Output = Result<Response<R>, Status>>,
     {
         let limit = if self.is_alone() {
-            RETRY_ALONE_WITHIN
+            RETRY_ALONE_WITHIN.min(retry_within)
         } else {
-            RETRY_WITHIN
+            retry_within
         };
         let within = deadline::timeout_of(request.metadata()).map_or(limit, |d| d.min(limit));
         let once = || async {

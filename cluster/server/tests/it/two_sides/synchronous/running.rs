@@ -5,7 +5,7 @@ use std::time::Duration;
 use namespaces::DURABILITY_KEY;
 use proto_messages::temporal::api::{
     command::v1::{ScheduleActivityTaskCommandAttributes, command::Attributes},
-    common::v1::{ActivityType, RetryPolicy},
+    common::v1::{ActivityType, Payload, Payloads, RetryPolicy},
     enums::v1::{CommandType, EventType},
     workflowservice::v1 as api,
 };
@@ -15,7 +15,7 @@ use tonic::Status;
 
 use super::{assert_unconfirmed, synchronous};
 use crate::{
-    cluster::{Cluster, stop, until, within},
+    cluster::{Cluster, register, start_with_worker, stop, until, within},
     failovers::expect,
     two_sides::{
         losing_side::{cut, heal},
@@ -287,4 +287,46 @@ async fn the_worker_has_an_unlimited_attempt_before_the_standby_has_its_start() 
     until("the start has replicated", has_start).await;
     assert_eq!(poll(&west).await, None);
     stop([west, east]).await;
+}
+
+/// The worker has given up on the first call, but its connection was lost without a reset.
+#[tokio::test]
+async fn a_frontend_does_not_repeat_an_old_heartbeat_after_a_newer_one() {
+    simulate();
+    let west = start_with_worker("west", |config| config.membership.alone = false).await;
+    let second_host = west.another_history_host().await;
+    let east = start_with_worker("east", |_| {}).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    expect(&west, 0, "namespace update --durability sync").await;
+    schedule(&west, 1).await;
+    let task = poll(&west).await.unwrap();
+    let report = async |progress: &'static str, millis| {
+        let payloads = vec![Payload {
+            data: progress.into(),
+            ..Default::default()
+        }];
+        let request = api::RecordActivityTaskHeartbeatRequest {
+            namespace: "orders".into(),
+            task_token: task.task_token.clone(),
+            details: Some(Payloads { payloads }),
+            ..Default::default()
+        };
+        west.workflows()
+            .record_activity_task_heartbeat(within(request, millis))
+            .await
+    };
+    east.node.kill().await;
+    let _ = tokio::join!(report("old", 20_000), async {
+        report("new", 5_000).await.unwrap_err();
+        west.set_data(DURABILITY_KEY, "async").await.unwrap();
+        until("it is acknowledged", async || {
+            report("new", 15).await.is_ok()
+        })
+        .await;
+    });
+    let pending = west.describe("order").await.pending_activities.remove(0);
+    assert_eq!(pending.heartbeat_details.unwrap().payloads[0].data, "new");
+    stop([west, second_host]).await;
 }
