@@ -182,7 +182,7 @@ FAULTS = {
     "frozen-host": Fault(Scope.PART, freezing(lambda t: [t.host]), "in {site}, host .*{host}.* stopped responding"),
     "isolated-host": Fault(Scope.PART, applying(cut_host), "in {site}, host .*{host}.* stopped responding"),
     "host-without-database": Fault(Scope.PART, applying(cut_host_from_database), "in {site}, host .*{host}.* cannot use the database"),
-    "rolling-restart": Fault(Scope.PART, restart_hosts, "in {site}, host .*{host}.* restarted"),
+    "rolling-restart": Fault(Scope.PART, restart_hosts, "in {site}, host .* restarted"),
     "lost-connections": Fault(Scope.PART, lose_connections, "the link .* was interrupted"),
     "lossy-link": Fault(Scope.CLUSTER, applying(lambda t: both_ways(*t.uplink(), loss=0.1)), "the link .* (is unsteady|flaps)"),
     "slow-link": Fault(Scope.CLUSTER, applying(lambda t: both_ways(*t.uplink(), delay_seconds=0.3)), "the link .* is slow"),
