@@ -19,7 +19,7 @@ Examples:
 
 Exit codes:
   0  Every namespace has its configured protection
-  1  One has less, one of its standbys is not ready, or the request failed
+  1  One has less, a standby or service fails, no namespace exists, or the request failed
   4  The server at --address is unreachable
 
 Guide: docs/guides/status.md";

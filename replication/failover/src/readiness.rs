@@ -155,7 +155,7 @@ async fn call(
     };
     let survey = timeout_at(deadline, survey).await.unwrap_or_else(|_| {
         Err(Status::unavailable(format!(
-            "cluster {cluster} did not finish its checks within {} s",
+            "cluster {cluster} did not finish its checks within {} s; it or its database is slow",
             limit.as_secs_f64()
         )))
     });

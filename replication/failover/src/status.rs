@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{StreamExt, stream};
 use namespaces::{Namespace, Setting};
 use proto_failover::meridian::failover::v1::{
-    ClusterStatus, GetStatusResponse, Operation, Problem, WitnessStatus,
+    ClusterStatus, GetStatusResponse, Operation, Problem, ProblemKind, ServingState, WitnessStatus,
 };
 use proto_ids::ClusterName;
 use tokio::time::sleep;
@@ -65,6 +65,16 @@ pub(crate) async fn report(
         protection::of(judged, state)
     });
     let clusters = with_own_observations(deps, assessment.clusters);
+    // Only automatic failover observes the links.
+    let observed = automatic.iter().flat_map(|report| &report.problems);
+    let links = observed
+        .filter(|problem| problem.kind() == ProblemKind::Link)
+        .cloned();
+    let problems = clusters
+        .iter()
+        .flat_map(|cluster| problems_of(deps, cluster))
+        .chain(links)
+        .collect();
     GetStatusResponse {
         cluster: deps.cluster().clusters.current_name().to_string(),
         namespaces: namespaces.collect(),
@@ -72,10 +82,7 @@ pub(crate) async fn report(
             address: report.witness_address,
             error: report.witness_error,
         }),
-        problems: clusters
-            .iter()
-            .flat_map(|cluster| problems_of(deps, cluster))
-            .collect(),
+        problems,
         clusters,
         last_operation: last.operation,
         operations_error: last.error.unwrap_or_default(),
@@ -90,10 +97,12 @@ fn with_own_observations(
     let here = deps.cluster().clusters.current_name();
     clusters.retain(|cluster| cluster.name != here.as_str());
     for peer in clusters.iter_mut().filter(|peer| peer.serving.is_none()) {
+        // An earlier report can explain the silence, but cannot show that the peer still serves.
         peer.serving = deps
             .cluster()
             .monitor
-            .observed_services(&ClusterName::new(&peer.name));
+            .observed_services(&ClusterName::new(&peer.name))
+            .filter(|report| report.state() != ServingState::Serving);
     }
     let own = ClusterStatus {
         name: here.to_string(),
@@ -107,22 +116,16 @@ fn with_own_observations(
 }
 
 fn problems_of(deps: &FailoverDeps, cluster: &ClusterStatus) -> Vec<Problem> {
-    let here = deps.cluster().clusters.current_name();
     let name = ClusterName::new(&cluster.name);
     let services = cluster
         .serving
         .iter()
         .flat_map(|report| problems::of_cluster(&name, report));
-    let link = deps
-        .cluster()
-        .monitor
-        .link_fault(&name)
-        .map(|fault| problems::of_link(&here, &name, &fault));
     let certificates = cluster
         .certificates
         .iter()
         .filter_map(|certificate| problems::of_certificate(&name, certificate, deps.now()));
-    services.chain(link).chain(certificates).collect()
+    services.chain(certificates).collect()
 }
 
 async fn last_operation(

@@ -86,7 +86,9 @@ impl From<wire::GetStatusResponse> for Report {
     fn from(response: wire::GetStatusResponse) -> Self {
         Self {
             cluster: response.cluster,
-            is_protected: response.namespaces.iter().all(|one| one.is_protected),
+            // A cluster that has lost its database has no namespace either.
+            is_protected: !response.namespaces.is_empty()
+                && response.namespaces.iter().all(|one| one.is_protected),
             clusters: response.clusters.into_iter().map(Cluster::from).collect(),
             witness: response.witness.map(|witness| Witness {
                 address: witness.address,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster_runtime::terminal::counted;
+use proto_failover::meridian::failover::v1::ReadinessState;
 
 use super::report::{Cluster, Event, Namespace, Report};
 use crate::output;
@@ -36,6 +37,9 @@ fn headline(report: &Report) -> String {
         .count();
     let of_all = format!("of {}", counted(total, "replicated namespace"));
     match (total, exposed) {
+        _ if report.namespaces.is_empty() => {
+            "NO NAMESPACES  if this cluster was rebuilt, connect it to its peer again".to_owned()
+        }
         (0, _) => "NOT REPLICATED  no namespace has a standby".to_owned(),
         (_, 0) => format!("PROTECTED  {total} {of_all}"),
         _ => format!("NOT PROTECTED  {exposed} {of_all}"),
@@ -65,7 +69,10 @@ fn cells(one: &Namespace) -> Vec<String> {
             .iter()
             .filter_map(|standby| standby.to.as_deref()),
     );
-    let unready = one.standbys.iter().filter(|standby| !standby.is_ready);
+    let unready = one
+        .standbys
+        .iter()
+        .filter(|standby| !standby.is_ready || standby.wire_state < ReadinessState::Warning);
     let states = Vec::from_iter(
         one.automatic_state
             .as_deref()

@@ -61,7 +61,11 @@ pub(crate) async fn report(
     };
     let peers = assessment.members.values().map(|member| &member.peer);
     GetAutomaticFailoverResponse {
-        problems: observed_problems(deps, &peers.collect()),
+        problems: [
+            observed_problems(deps, &peers.collect()),
+            assessment.stopped_heartbeats(),
+        ]
+        .concat(),
         cluster: deps.cluster.clusters.current_name().to_string(),
         witness_address: deps.witness.address(),
         witness_error: assessment.witness_error().unwrap_or_default(),
@@ -150,6 +154,28 @@ impl Assessment {
         }
     }
 
+    fn stopped_heartbeats(&self) -> Vec<Problem> {
+        let silent = self
+            .members
+            .values()
+            .filter(|member| self.has_silent_active_cluster(member));
+        let pairs = BTreeSet::from_iter(silent.map(|member| (&member.here, &member.peer)));
+        pairs
+            .into_iter()
+            .map(|(here, active)| problems::of_stopped_heartbeat(here, active))
+            .collect()
+    }
+
+    fn has_silent_active_cluster(&self, member: &Member) -> bool {
+        let Ok(reading) = &self.reading else {
+            return false;
+        };
+        !member.is_active()
+            && reading
+                .peer_heartbeat(member)
+                .is_some_and(|heartbeat| !reading.is_recent(&heartbeat))
+    }
+
     fn describe(&self, member: &Member) -> AutomaticFailover {
         let mut entry = self.describe_protection(member);
         // These states otherwise read as if the active cluster were serving.
@@ -157,12 +183,7 @@ impl Assessment {
             entry.state(),
             AutomaticState::Alone | AutomaticState::Suspended
         );
-        if let Ok(reading) = &self.reading
-            && let Some(heartbeat) = reading.peer_heartbeat(member)
-            && waits
-            && !member.is_active()
-            && !reading.is_recent(&heartbeat)
-        {
+        if waits && self.has_silent_active_cluster(member) {
             entry.detail = format!(
                 "{}. {}",
                 entry.detail,

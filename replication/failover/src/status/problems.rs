@@ -88,3 +88,15 @@ pub(crate) fn of_link(here: &ClusterName, peer: &ClusterName, fault: &LinkFault)
         detail,
     }
 }
+
+/// For a standby, which stays armed when the active cluster loses the witness.
+pub(crate) fn of_stopped_heartbeat(here: &ClusterName, active: &ClusterName) -> Problem {
+    Problem {
+        kind: ProblemKind::Link.into(),
+        cluster: active.to_string(),
+        detail: format!(
+            "the heartbeat of {active} has stopped: it is down, or cannot use the witness or its \
+             database. It could not continue without {here}"
+        ),
+    }
+}

@@ -26,7 +26,7 @@ pub(super) fn of(mut judged: Judged, automatic: Option<&AutomaticFailover>) -> N
         active_cluster: judged.namespace.active_cluster.to_string(),
         configured: configured.into(),
         current: current.into(),
-        is_protected: current == configured && judged.verdicts.iter().all(is_go),
+        is_protected: current == configured && judged.verdicts.iter().all(is_sound),
         cause,
         remedy,
         standbys: judged.verdicts,
@@ -62,6 +62,27 @@ fn is_go(readiness: &Readiness) -> bool {
     readiness.verdict() == Verdict::Go
 }
 
+/// GO only means that a move would lose nothing. A cluster whose visibility store has found the
+/// volume full still has that verdict, and would stop soon after a takeover.
+fn is_sound(readiness: &Readiness) -> bool {
+    is_go(readiness)
+        && matches!(
+            readiness.state(),
+            ReadinessState::Ready | ReadinessState::Warning
+        )
+}
+
+/// The remedies of readiness address an operator who wants to move the namespace.
+fn remedy(readiness: &Readiness) -> String {
+    match readiness.state() {
+        ReadinessState::StandbyDown | ReadinessState::StandbyFailing => format!(
+            "Check {}, its database and the link to it. If it was rebuilt, connect the clusters again",
+            readiness.standby_cluster
+        ),
+        _ => readiness.remedy.clone(),
+    }
+}
+
 /// A standby that is not ready explains the rest, so it comes first. Warnings come last.
 fn reason(
     judged: &Judged,
@@ -71,12 +92,12 @@ fn reason(
     let worst = judged
         .verdicts
         .iter()
-        .min_by_key(|verdict| (is_go(verdict), verdict.state()));
+        .min_by_key(|verdict| (is_sound(verdict), verdict.state()));
     let of_worst = worst.map(|verdict| Reason {
         cause: verdict.cause.clone(),
-        remedy: verdict.remedy.clone(),
+        remedy: remedy(verdict),
     });
-    if worst.is_some_and(|verdict| !is_go(verdict)) {
+    if worst.is_some_and(|verdict| !is_sound(verdict)) {
         return of_worst;
     }
     if let Some(cause) = automatic.and_then(warning::cause) {
@@ -103,5 +124,23 @@ fn reason(
             },
         }),
         _ => of_worst,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failing_service_ends_the_protection_although_a_move_would_lose_nothing() {
+        use ReadinessState::*;
+        let results = [Ready, Warning, Degraded, ActiveFailing].map(|state| {
+            is_sound(&Readiness {
+                verdict: Verdict::Go.into(),
+                state: state.into(),
+                ..Default::default()
+            })
+        });
+        assert_eq!(results, [true, true, false, false]);
     }
 }

@@ -117,3 +117,29 @@ async fn after_a_takeover_it_shows_the_cause_and_the_missing_standby() {
     }
     stop([sites.east]).await;
 }
+
+#[tokio::test]
+async fn a_standby_reports_a_stopped_heartbeat() {
+    simulate();
+    let sites = armed("--observe").await;
+    sites.west.node.kill().await;
+    until("east reports it", async || {
+        status(&sites.east).await["problems"]
+            .to_string()
+            .contains("the heartbeat of west has stopped")
+    })
+    .await;
+    stop([sites.east]).await;
+}
+
+#[tokio::test]
+async fn an_empty_cluster_is_not_protected() {
+    simulate();
+    let empty = start_with_worker("east", |_| {}).await;
+    let (code, text) = printed_as(&empty, "status").await;
+    assert!(
+        code == 1 && text.concat().contains("NO NAMESPACES"),
+        "{text:?}"
+    );
+    stop([empty]).await;
+}
