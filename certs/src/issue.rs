@@ -32,6 +32,7 @@ use crate::{
 const DAY: Duration = Duration::from_secs(86_400);
 /// Clocks of peers may be this far behind.
 const SKEW: Duration = Duration::from_secs(3_600);
+const AUTHORITY_NAME: &str = "Meridian development CA";
 const AUTHORITY_DAYS: u32 = 3_650;
 const LEAF_DAYS: u32 = 365;
 /// A kept certificate is good for at least this long.
@@ -235,7 +236,13 @@ pub(crate) fn read_if_present(file: &Path) -> Result<Vec<u8>, CertError> {
 pub fn renew_authority(dir: &Path) -> Result<(), CertError> {
     fs::create_dir_all(dir).map_err(|e| CertError::write(dir, e))?;
     let _turn = take_turn(dir)?;
-    make_authority(dir).map(drop)
+    make_authority(dir, AUTHORITY_NAME).map(drop)
+}
+
+/// Creates a CA in a new folder. Its common name is `name`, a space and a unique suffix.
+pub fn create_authority(dir: &Path, name: &str) -> Result<(), CertError> {
+    fs::create_dir(dir).map_err(|e| CertError::write(dir, e))?;
+    make_authority(dir, name).map(drop)
 }
 
 pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertError> {
@@ -243,7 +250,7 @@ pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertErro
     let read = |file: &Path| fs::read_to_string(file).map_err(|e| CertError::read(file, e));
     match (file.exists(), key_file.exists()) {
         (true, true) => {}
-        (false, false) => return make_authority(dir),
+        (false, false) => return make_authority(dir, AUTHORITY_NAME),
         (has_certificate, _) => {
             let missing = if has_certificate { &key_file } else { &file };
             let remedy = "restore it, or remove both ca.pem and ca.key to create a new CA";
@@ -280,7 +287,7 @@ pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertErro
     Issuer::from_ca_cert_pem(&pem, key).map_err(|e| unusable(&file, e))
 }
 
-fn make_authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertError> {
+fn make_authority(dir: &Path, name: &str) -> Result<Issuer<'static, KeyPair>, CertError> {
     let file = dir.join("ca.pem");
     let refused = |e: rcgen::Error| {
         CertError::new(&file, "cannot be issued", "report this as a bug").because(e)
@@ -297,10 +304,9 @@ fn make_authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertError> {
         .take(6)
         .map(|b| format!("{b:02x}"))
         .collect();
-    params.distinguished_name.push(
-        DnType::CommonName,
-        format!("Meridian development CA {mark}"),
-    );
+    params
+        .distinguished_name
+        .push(DnType::CommonName, format!("{name} {mark}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     set_validity(&mut params, now - SKEW, now + DAY * AUTHORITY_DAYS);
@@ -381,7 +387,7 @@ pub(crate) fn take_turn(dir: &Path) -> Result<fs::File, CertError> {
 }
 
 /// Writes beside the file and moves over it.
-pub(crate) fn write_whole(file: &Path, content: &[u8], mode: u32) -> Result<(), CertError> {
+pub fn write_whole(file: &Path, content: &[u8], mode: u32) -> Result<(), CertError> {
     let beside = file.with_added_extension("new");
     let write = || -> io::Result<()> {
         // An old attempt may have left one with other rights.

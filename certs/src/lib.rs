@@ -2,6 +2,7 @@
 //! are checked before anything of them is used; what is published can be handshaken with, and before
 //! the first publication every handshake fails. Nothing here knows gRPC or what a peer may do.
 
+mod digest;
 mod error;
 mod expiry;
 mod identity;
@@ -11,18 +12,21 @@ mod p521;
 mod provider;
 mod receiver;
 pub mod revoke;
+mod served;
 mod server_verifier;
 mod source;
 mod store;
 mod verifier;
 pub mod verify;
 
+pub use digest::digest;
 pub use error::CertError;
 pub use expiry::Expiry;
 pub use issue::{Issued, Leaf};
 pub use issuers::Issuers;
 pub use provider::provider;
 pub use receiver::{ClientTls, ServerTls};
+pub use served::Served;
 pub use server_verifier::ServerVerifier;
 pub use source::{ClientAuth, Identity, Pem, Protocols, Source};
 pub use store::{Reload, Store};

@@ -2,6 +2,7 @@
 //! what was valid before stays in use: a half-written file never takes a listener down.
 
 use std::{
+    path::PathBuf,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -10,7 +11,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::Mutex;
 
 use crate::{
-    CertError, ClientTls, Expiry, Issuers, ServerTls, Source,
+    CertError, ClientTls, Expiry, Issuers, Pem, ServerTls, Source, digest,
     expiry::unix_seconds,
     identity::{Content, Material},
 };
@@ -33,6 +34,7 @@ struct StoreInner {
     server: ServerTls,
     client: ClientTls,
     expiries: ArcSwap<Vec<Expiry>>,
+    digests: ArcSwap<Vec<(PathBuf, String)>>,
     /// Held through a reload, so that two of them publish in the order in which they read.
     seen: Mutex<Seen>,
 }
@@ -58,6 +60,7 @@ impl Store {
             server: ServerTls::default(),
             client: ClientTls::default(),
             expiries: ArcSwap::default(),
+            digests: ArcSwap::default(),
             seen: Mutex::default(),
         }))
     }
@@ -87,6 +90,11 @@ impl Store {
     /// The ends of all certificates in use.
     pub fn expiries(&self) -> Arc<Vec<Expiry>> {
         self.0.expiries.load_full()
+    }
+
+    /// Returns each file in use, except the private key, with the [`digest()`] of the content in use.
+    pub fn digests(&self) -> Vec<(PathBuf, String)> {
+        self.0.digests.load().to_vec()
     }
 
     /// The ends of those that have ended or will within this time.
@@ -143,6 +151,9 @@ impl Store {
             tracing::warn!(problem, "a revocation list may have no effect");
         }
         self.0.expiries.store(Arc::new(material.expiries));
+        self.0
+            .digests
+            .store(Arc::new(digests(&self.0.source, &content)));
         *seen = Seen {
             published: Some(content),
             changes_at: material.changes_at,
@@ -178,4 +189,17 @@ impl Store {
             seen.complaint = Some(error);
         }
     }
+}
+
+fn digests(source: &Source, content: &Content) -> Vec<(PathBuf, String)> {
+    let own = source.identity.iter().zip(&content.identity);
+    let all = own
+        .map(|(identity, (certificate, _))| (&identity.certificate, certificate))
+        .chain(source.trust.iter().zip(&content.trust))
+        .chain(source.revoked.iter().zip(&content.revoked));
+    all.filter_map(|(pem, bytes)| match pem {
+        Pem::File(path) => Some((path.clone(), digest(bytes))),
+        Pem::Given { .. } => None,
+    })
+    .collect()
 }

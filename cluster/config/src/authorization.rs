@@ -215,7 +215,7 @@ pub(super) fn cluster_token(
         )),
         (false, _) if !is_secured => Err(wrong(
             "remoteClusterAuth.tokenFile",
-            "requires global.tls.remoteClusters, because tokens are never sent in plaintext",
+            "requires global.tls.remoteClusters and no plaintextRemoteClusters, because tokens are never sent in plaintext",
         )),
         (false, is_required) => Ok(Some(ClusterTokenConfig {
             file: auth.token_file.clone(),

@@ -43,7 +43,7 @@ pub use file::{
 pub use image::ImageInputs;
 pub use nearest::distance;
 pub use node::{
-    ClusterConfig, DynamicConfig, Expiration, HttpConfig, MembershipConfig, NodeConfig,
+    ClusterConfig, DynamicConfig, Expiration, FileDigest, HttpConfig, MembershipConfig, NodeConfig,
     RedirectionPolicy, RoleAddress, TlsClient, TlsConfig, TlsGroup, TlsServer,
 };
 pub use proto_ids::parse_duration;
@@ -95,7 +95,12 @@ pub fn load(path: &Path) -> Result<NodeConfig, ConfigError> {
         path: path.to_owned(),
         source,
     })?;
-    parse(&text, path, &|name| std::env::var(name).ok())
+    let mut config = parse(&text, path, &|name| std::env::var(name).ok())?;
+    config.origin = Some(FileDigest {
+        path: path.to_owned(),
+        digest: certs::digest(text.as_bytes()),
+    });
+    Ok(config)
 }
 
 /// Parses and validates a configuration text; `path` is for messages only.

@@ -64,6 +64,17 @@ pub struct NodeConfig {
     pub proxy_remote_clusters: bool,
     /// Notices of keys without effect; for the log.
     pub notices: Vec<String>,
+    /// The file that it was loaded from, if any.
+    pub origin: Option<FileDigest>,
+}
+
+/// A file, and the content that was read from it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileDigest {
+    /// The path as it was given.
+    pub path: PathBuf,
+    /// SHA-256 of the content, in hexadecimal.
+    pub digest: String,
 }
 
 /// The identity of this cluster.
@@ -135,6 +146,8 @@ pub struct TlsConfig {
     pub metrics: Option<TlsServer>,
     /// Towards other clusters' frontends, by host, or `*`.
     pub remotes: BTreeMap<String, TlsGroup>,
+    /// The hosts of other clusters that are called without TLS, despite `remotes`.
+    pub plaintext_remotes: Vec<String>,
     /// Towards the external authorizer.
     pub authorizer: Option<TlsGroup>,
 }
@@ -236,17 +249,16 @@ impl NodeConfig {
         let membership = membership(&file.global.membership, broadcast, alone)?;
         notices.extend(membership.notice(&roles));
         let authorization = file.global.authorization.as_ref();
-        let is_secured = file
-            .global
-            .tls
-            .as_ref()
-            .is_some_and(|tls| !tls.remote_clusters.is_empty());
+        let is_secured = file.global.tls.as_ref().is_some_and(|tls| {
+            !tls.remote_clusters.is_empty() && tls.plaintext_remote_clusters.is_empty()
+        });
         let metrics = address::metrics(file.global.metrics.as_ref(), broadcast)?;
         Ok(Self {
             cluster_token: cluster_token(authorization, is_secured)?,
             http: http(&file.services, &roles),
             authorization: crate::authorization::authorization(authorization)?,
             notices,
+            origin: None,
             memory_budget_mib: file.global.memory_budget_mib.filter(|mib| *mib > 0),
             proxy_remote_clusters: file.global.proxy_remote_clusters,
             log_filter: log_filter(file.log.level.as_deref())?,

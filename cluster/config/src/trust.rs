@@ -80,6 +80,14 @@ pub(super) fn tls(
     for (host, group) in &tls.remote_clusters {
         remote(host, group)?;
     }
+    for host in &tls.plaintext_remote_clusters {
+        if !is_host(host) || host == ANY || tls.remote_clusters.contains_key(host) {
+            return Err(ConfigError::value(
+                "global.tls.plaintextRemoteClusters",
+                format!("`{host}` must be one host, without a port, that is not in remoteClusters"),
+            ));
+        }
+    }
     let remotes = tls.remote_clusters.into_iter();
     Ok(TlsConfig {
         refresh: duration(
@@ -93,6 +101,11 @@ pub(super) fn tls(
         metrics: tls.metrics,
         remotes: remotes
             .map(|(host, group)| (crate::bracket_ipv6(host), group))
+            .collect(),
+        plaintext_remotes: tls
+            .plaintext_remote_clusters
+            .into_iter()
+            .map(crate::bracket_ipv6)
             .collect(),
         authorizer: external_tls(authorization)?,
     })
@@ -247,10 +260,14 @@ fn internode(group: &TlsGroup) -> Result<(), ConfigError> {
     Ok(())
 }
 
+fn is_host(text: &str) -> bool {
+    let has_port = crate::parse_ip(text).is_none() && text.contains(':');
+    !text.is_empty() && !has_port
+}
+
 fn remote(host: &str, group: &TlsGroup) -> Result<(), ConfigError> {
     let key = format!("global.tls.remoteClusters.{host}");
-    let has_port = crate::parse_ip(host).is_none() && host.contains(':');
-    if host.is_empty() || has_port {
+    if !is_host(host) {
         return Err(ConfigError::value(
             key,
             "must be the host of the remote cluster's address, without a port, or `*` for all hosts",

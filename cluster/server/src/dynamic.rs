@@ -10,9 +10,10 @@ use cluster_runtime::{
     settings::{KeyScope, Published, Scope, Scoped, Settings, Value},
     task::{TaskKind, Tasks},
 };
+use tokio::sync::watch;
 
 use crate::config::{
-    DynamicConfig, DynamicEntry, distance, dynamic_entries, parse_duration, read_text,
+    DynamicConfig, DynamicEntry, FileDigest, distance, dynamic_entries, parse_duration, read_text,
 };
 
 /// An unknown key this close to a known one is taken for a slip.
@@ -50,6 +51,7 @@ struct Read {
     unknown: Vec<String>,
     /// Warnings about entries that are partly or wholly ignored.
     warnings: Vec<String>,
+    digest: String,
 }
 
 /// Every setting that some part of the server obeys.
@@ -80,26 +82,31 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
     all
 }
 
-/// Reads the file now (an error stops the start) and keeps it read.
+/// Reads the file now (an error stops the start) and keeps it read. Returns the content in use.
 pub(crate) async fn follow(
     config: DynamicConfig,
     settings: Settings,
     tasks: &Tasks,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<watch::Receiver<FileDigest>> {
     let at_start = modified(&config.path);
     let found = read(&config.path)?;
     log_notes(&config.path, &found);
     settings.publish(found.values);
-    tasks.spawn_restarting(TaskKind::Background, "dynamic-config", move || {
-        keep_reading(config.clone(), settings.clone(), at_start)
+    let (in_use, receiver) = watch::channel(FileDigest {
+        path: config.path.clone(),
+        digest: found.digest,
     });
-    Ok(())
+    tasks.spawn_restarting(TaskKind::Background, "dynamic-config", move || {
+        keep_reading(config.clone(), settings.clone(), in_use.clone(), at_start)
+    });
+    Ok(receiver)
 }
 
 /// Reads the file whenever it changes from what it was at first.
 async fn keep_reading(
     config: DynamicConfig,
     settings: Settings,
+    in_use: watch::Sender<FileDigest>,
     mut seen: Option<(SystemTime, u64)>,
 ) {
     loop {
@@ -114,6 +121,7 @@ async fn keep_reading(
                 tracing::info!(path = %config.path.display(), "reloaded the dynamic configuration");
                 log_notes(&config.path, &found);
                 settings.publish(found.values);
+                in_use.send_modify(|file| file.digest = found.digest);
             }
             Err(error) => {
                 tracing::warn!(path = %config.path.display(), error = format!("{error:#}"), "invalid dynamic configuration; keeping the previous values");

@@ -10,6 +10,7 @@ mod failover;
 mod format_level;
 mod ground;
 mod health;
+mod host_files;
 mod lanes;
 mod memory;
 mod observing;
@@ -137,6 +138,7 @@ impl Node {
     ) -> anyhow::Result<Self> {
         let ground = Ground::lay(&env, config, tasks).await?;
         let metrics = ground.metrics.clone();
+        let settings_file = ground.settings_file.clone();
         let (health, active) = (Health::new(), ActiveHealth::default());
         let metrics_address = match config.metrics {
             Some(at) => Some(
@@ -165,6 +167,7 @@ impl Node {
         let listeners = serve::Listeners::bind(config, roles, &context).await?;
         let membership = context.join(config, roles, &listeners, tasks).await?;
         format_level::start(&context, &membership, tasks).await?;
+        host_files::start(config, settings_file, &context, &membership, tasks);
         // Without live settings no limit can ever be set.
         if config.dynamic.is_some() {
             context.store = throttled(

@@ -24,7 +24,7 @@ use proto_ids::{Timestamp, maps::HashMap};
 use proto_messages::time;
 use tokio::time::Instant;
 
-use crate::config::{ANY, Expiration, TlsConfig, TlsGroup, TlsServer};
+use crate::config::{ANY, Expiration, FileDigest, TlsConfig, TlsGroup, TlsServer};
 
 /// The TLS of each listener and each client; `None` is plaintext.
 pub(crate) struct Certificates {
@@ -82,6 +82,15 @@ impl InUse {
         all
     }
 
+    /// Returns the files in use. One that serves several ports appears several times.
+    pub(crate) fn files(&self) -> Vec<FileDigest> {
+        let stores = self.stores.lock();
+        let files = stores.iter().flat_map(Store::digests);
+        files
+            .map(|(path, digest)| FileDigest { path, digest })
+            .collect()
+    }
+
     /// Sets the gauge of each file to the time until the file's first certificate expires.
     fn export(&self, left: &IntGaugeVec, now: std::time::SystemTime) {
         let mut earliest = BTreeMap::new();
@@ -130,6 +139,14 @@ impl Certificates {
             let security =
                 security.with_context(|| format!("global.tls.remoteClusters.{address}"))?;
             remotes.insert(address.clone(), security);
+        }
+        // Without entries, every call is plaintext already.
+        if !remotes.is_empty() {
+            remotes.extend(
+                tls.plaintext_remotes
+                    .iter()
+                    .map(|host| (host.clone(), Security::Plain)),
+            );
         }
         let within = match &tls.internode {
             Some(group) => watch

@@ -20,6 +20,7 @@ mod context;
 mod durability;
 mod error;
 mod extension;
+mod host_files;
 mod ledger;
 mod local;
 mod machine;
@@ -39,6 +40,7 @@ pub mod webhook;
 
 pub use context::{ArchivalFailures, FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
+pub use host_files::HostFilesPublisher;
 pub use ledger::coverage::CoverageStore;
 pub use local::LocalCluster;
 pub use monitor::Monitor;

@@ -142,6 +142,16 @@ impl FailoverService for Failovers {
         ))
     }
 
+    async fn list_host_files(
+        &self,
+        _: Request<ListHostFilesRequest>,
+    ) -> Result<Response<ListHostFilesResponse>, Status> {
+        let hosts = crate::host_files::list(self.0.records.clone(), &self.0.membership).await;
+        Ok(Response::new(ListHostFilesResponse {
+            hosts: hosts.map_err(unavailable)?,
+        }))
+    }
+
     async fn get_readiness(
         &self,
         request: Request<GetReadinessRequest>,

@@ -23,6 +23,9 @@ pub struct Tls {
     pub metrics: Option<TlsServer>,
     /// TLS for connections to other clusters. NAME is the remote host, or `*` for all other hosts.
     pub remote_clusters: BTreeMap<String, TlsGroup>,
+    /// Hosts of other clusters that are called without TLS, although `remoteClusters` has entries.
+    /// Use it for a Temporal cluster without TLS, during a migration.
+    pub plaintext_remote_clusters: Vec<String>,
     /// How system workers dial the frontend; here they are no clients.
     pub system_worker: Unused,
     /// Log messages about expiring certificates. The metric `meridian_certificate_seconds_left` is

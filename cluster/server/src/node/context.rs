@@ -79,6 +79,7 @@ impl NodeContext {
             certificates,
             memory,
             web,
+            ..
         } = ground;
         let (mut store, configured, [store_name, visibility_name]) = match store {
             NodeStore::Configured => {

@@ -4,15 +4,20 @@ use std::net::SocketAddr;
 
 use cluster_rpc::web::{Proxies, WebClient};
 use cluster_runtime::{Env, Metrics, Settings, SharedNetwork, Tasks};
+use tokio::sync::watch;
 
 use super::{Health, memory::MemoryBudget};
 use crate::{
-    active_health::ActiveHealth, config::NodeConfig, dynamic, metrics_endpoint::Endpoint,
+    active_health::ActiveHealth,
+    config::{FileDigest, NodeConfig},
+    dynamic,
+    metrics_endpoint::Endpoint,
     tls::Certificates,
 };
 
 pub(super) struct Ground {
     pub(super) settings: Settings,
+    pub(super) settings_file: Option<watch::Receiver<FileDigest>>,
     pub(super) metrics: Metrics,
     pub(super) certificates: Certificates,
     pub(super) memory: MemoryBudget,
@@ -24,9 +29,10 @@ impl Ground {
         let metrics = Metrics::of_cluster(&config.cluster.name);
         tasks.count_restarts(&metrics);
         let settings = Settings::new();
-        if let Some(file) = &config.dynamic {
-            dynamic::follow(file.clone(), settings.clone(), tasks).await?;
-        }
+        let settings_file = match &config.dynamic {
+            Some(file) => Some(dynamic::follow(file.clone(), settings.clone(), tasks).await?),
+            None => None,
+        };
         // A simulation must not depend on the machine that runs it.
         let web = WebClient::new(env.network.clone());
         let (memory, web) = match env.is_simulated {
@@ -42,6 +48,7 @@ impl Ground {
             web,
             certificates: Certificates::load(&config.tls, tasks, &metrics).await?,
             settings,
+            settings_file,
             metrics,
         })
     }

@@ -49,6 +49,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
             let peer = several.then(|| localhost(port + PEER_OFFSET));
             let public = SocketAddr::new(args.bind, port);
             Ok(NodeConfig {
+                origin: None,
                 cluster_token: None,
                 authorization: None,
                 log_filter: None,
@@ -167,6 +168,7 @@ fn tls(args: &UpArgs, name: &str, several: bool) -> anyhow::Result<TlsConfig> {
         peer: Some(group.clone()),
         metrics: None,
         remotes: [("*".to_owned(), group)].into(),
+        plaintext_remotes: Vec::new(),
     })
 }
 
