@@ -4,6 +4,7 @@
 use std::error::Error;
 
 use cluster_cli_connection::Unreachable;
+use proto_services::transport::without_tls_manual;
 use tonic::{Code, Status};
 
 /// Library phrases and their replacements. A phrase comes before any phrase that it contains.
@@ -39,7 +40,7 @@ pub(crate) fn reword(text: &str) -> String {
 pub(crate) fn cause(status: &Status) -> String {
     let root = std::iter::successors(status.source(), |&error| error.source()).last();
     if let Some(root) = root {
-        let root = reword(&root.to_string());
+        let root = reword(&without_tls_manual(&root.to_string()));
         return format!("no response from the server ({root})");
     }
     let message = reword(status.message());

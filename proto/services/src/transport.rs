@@ -17,6 +17,9 @@ const WRAPPERS: [&str; 5] = [
     "error reading a body from connection",
 ];
 
+/// The start of rustls's message for a peer that has died. The rest is a link to its manual.
+const TLS_END_OF_FILE: &str = "peer closed connection without sending TLS close_notify";
+
 const TIMED_OUT: &str = "timed out waiting for a response";
 const ADVICE: &str = "check that it is running and reachable";
 
@@ -78,6 +81,7 @@ pub fn root_cause(error: &(dyn Error + 'static)) -> String {
         } else {
             error.to_string()
         };
+        let text = without_tls_manual(&text);
         let is_repeated = parts.last().is_some_and(|last| last.ends_with(&text));
         if !is_repeated && !WRAPPERS.contains(&text.as_str()) {
             parts.push(text);
@@ -87,6 +91,14 @@ pub fn root_cause(error: &(dyn Error + 'static)) -> String {
         return "the connection closed before a response arrived".to_owned();
     }
     parts.join(": ")
+}
+
+/// Replaces rustls's description of a closed connection, which ends the `text` of an error.
+pub fn without_tls_manual(text: &str) -> String {
+    match text.split_once(TLS_END_OF_FILE) {
+        Some((context, _)) => format!("{context}the connection closed unexpectedly"),
+        None => text.to_owned(),
+    }
 }
 
 fn unreported_cause(status: &Status) -> Option<String> {
@@ -189,5 +201,15 @@ mod tests {
         let status = name_peer(Status::not_found("no such run"), "cluster west");
         assert_eq!(summary(&status), "NotFound: no such run");
         assert!(status.source().is_none());
+    }
+
+    #[test]
+    fn a_closed_tls_connection_has_no_link_to_a_manual() {
+        let text =
+            "peer closed connection without sending TLS close_notify: https://docs.rs/rustls";
+        assert_eq!(
+            summary(&failure(&["transport error", text, text])),
+            "Unknown: the connection closed unexpectedly"
+        );
     }
 }

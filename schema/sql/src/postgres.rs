@@ -266,6 +266,14 @@ impl Backend {
     }
 }
 
+/// The error's text. The driver would append a line number of PostgreSQL's own source code.
+fn message(error: &sqlx::Error) -> String {
+    match error.as_database_error() {
+        Some(reported) => format!("error returned from database: {}", reported.message()),
+        None => error.to_string(),
+    }
+}
+
 /// The SQLSTATE.
 fn code(error: &sqlx::Error) -> Option<String> {
     Some(error.as_database_error()?.code()?.into_owned())
@@ -293,14 +301,14 @@ fn is_in_doubt(error: &sqlx::Error) -> bool {
 /// Maps the error of a statement that commits.
 fn fail_write(error: sqlx::Error) -> StoreError {
     match is_in_doubt(&error) {
-        true => StoreError::Unknown(error.to_string()),
+        true => StoreError::Unknown(message(&error)),
         false => fail(error),
     }
 }
 
 /// Maps an error of the driver to an error for the caller.
 fn fail(error: sqlx::Error) -> StoreError {
-    let text = error.to_string();
+    let text = message(&error);
     match (code(&error).as_deref(), &error) {
         // Somebody inserted the same key at the same time.
         (Some("23505"), _) => StoreError::Conflict(text),

@@ -10,7 +10,7 @@ use schema_store::{
 use super::{
     Backend, code,
     columns::{Columns, Nodes, Runs},
-    is_in_doubt,
+    is_in_doubt, message,
 };
 use crate::{pointers::Pointers, pool, stats::Stats};
 
@@ -69,7 +69,7 @@ impl Backend {
             let conn = self.commits.take().await;
             let conn = conn.map_err(|error| CommitError::Unavailable(pool::reason(error)))?;
             let touched = conn.write(sqlx::query(TOUCH_TABLES)).await;
-            touched.map_err(|error| CommitError::Unavailable(error.to_string()))?;
+            touched.map_err(|error| CommitError::Unavailable(message(&error)))?;
         }
         let pointers = Pointers::of(&batch.updates).map_err(CommitError::Conflict)?;
         let columns = Columns::of(&batch, &pointers);
@@ -101,7 +101,7 @@ impl Backend {
             Err(error) => error,
         };
         if is_in_doubt(&error) {
-            return Err(CommitError::Unknown(error.to_string()));
+            return Err(CommitError::Unknown(message(&error)));
         }
         let refusal = refusal(&batch, error);
         if matches!(refusal, CommitError::Fenced(_) | CommitError::Conflict(_)) {
@@ -113,7 +113,7 @@ impl Backend {
 
 /// Maps an answer that says that nothing was written to an error.
 fn refusal(batch: &CommitBatch, error: sqlx::Error) -> CommitError {
-    let text = error.to_string();
+    let text = message(&error);
     let Some(code) = code(&error) else {
         return match error {
             sqlx::Error::Encode(_) => CommitError::Refused(text),

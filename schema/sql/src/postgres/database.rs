@@ -6,7 +6,7 @@ use schema_store::StoreError;
 use sqlx::Executor as _;
 
 use super::{
-    Connection, fail, fail_write,
+    Connection, fail, fail_write, message,
     server::{Connector, Server},
     session::{POOLER_UNSUPPORTED, Session},
 };
@@ -197,7 +197,7 @@ impl Database {
 
 /// A transaction that cannot begin says nothing about the caller's request.
 fn unavailable(error: sqlx::Error) -> StoreError {
-    StoreError::Unavailable(error.to_string())
+    StoreError::Unavailable(message(&error))
 }
 
 async fn applied(conn: &mut Connection) -> Result<Vec<(i64, String)>, StoreError> {

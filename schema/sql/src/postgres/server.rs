@@ -16,7 +16,7 @@ use sqlx::{
 };
 
 use super::{
-    code, is_in_doubt,
+    code, is_in_doubt, message,
     session::{POOLER_UNSUPPORTED, STARTUP, Session, Unusable, is_pooler_error},
     timeline, tls,
 };
@@ -209,7 +209,10 @@ impl Host {
     fn explain_driver(&self, error: &sqlx::Error) -> StoreError {
         let (place, user) = (&self.place, self.options.get_username());
         let database = self.options.get_database().unwrap_or(user);
-        let text = chain(error);
+        let text = match error {
+            sqlx::Error::Database(_) => message(error),
+            _ => chain(error),
+        };
         match (code(error).as_deref(), error) {
             _ if is_pooler_error(error) => {
                 StoreError::Invalid(format!("cannot use {place}: {POOLER_UNSUPPORTED}"))
@@ -219,7 +222,7 @@ impl Host {
                  PGOPTIONS, and put the settings in connectAttributes"
             )),
             (Some("28P01" | "28000"), _) => StoreError::Invalid(format!(
-                "PostgreSQL at {place} rejected user {user} ({error}): correct the user and password, or allow the \
+                "PostgreSQL at {place} rejected user {user} ({text}): correct the user and password, or allow the \
                  user in pg_hba.conf"
             )),
             (Some("3D000"), _) => StoreError::Invalid(format!(

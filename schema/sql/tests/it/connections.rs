@@ -352,5 +352,6 @@ async fn errors_name_the_cause(server: &Server) {
         let refused = schema_setup(&over_tcp(server.port, database, login)).await;
         let refused = refused.expect_err(expected).to_string();
         assert!(refused.contains(expected), "{refused}");
+        assert!(!refused.contains(" at line "), "{refused}");
     }
 }
