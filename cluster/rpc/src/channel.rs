@@ -5,14 +5,15 @@
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use certs::ClientTls;
+use certs::{ClientTls, Peer};
 use cluster_runtime::network::{SharedNetwork, Socket};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
 use parking_lot::RwLock;
 use proto_ids::{Release, maps::HashMap};
 use rustls_pki_types::ServerName;
-use tokio_rustls::TlsConnector;
+use tokio::time::timeout;
+use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::{
     Status,
     transport::{Channel, Endpoint, Uri},
@@ -283,6 +284,26 @@ impl Channels {
         Ok(http::Response::from_parts(head, body.to_bytes()))
     }
 
+    /// Returns the certificate that the server at `to` presents now, or `None` without TLS. It opens
+    /// a new connection, because an open one outlives a renewal.
+    pub async fn server_certificate(&self, to: &str) -> Result<Option<Peer>, Status> {
+        let (host, _) = to.rsplit_once(':').unwrap_or_default();
+        let Some((tls, server_name)) = self.pool.security.tls_for(host)? else {
+            return Ok(None);
+        };
+        let name = server_name.unwrap_or(host).to_owned();
+        let handshake = connect_tls(&self.pool.web, to, tls, name);
+        let stream = timeout(self.pool.options.connect_timeout, handshake)
+            .await
+            .map_err(|_| status::unavailable(format!("TLS handshake with {to} timed out")))?
+            .map_err(|error| status::unavailable(error.to_string()))?;
+        let (_, session) = stream.get_ref();
+        let leaf = session.peer_certificates().and_then(|chain| chain.first());
+        leaf.map(Peer::of)
+            .transpose()
+            .map_err(|error| status::unavailable(error.to_string()))
+    }
+
     /// Closes the channels to this address once they are not in use, for a peer that has gone or moved.
     pub fn forget(&self, to: impl Into<Address>) {
         let to = to.into();
@@ -345,10 +366,24 @@ async fn connect(
     to: &str,
     secured: Option<(ClientTls, String)>,
 ) -> Result<Socket, ConnectError> {
-    let failed = |e| ConnectError::Connect(to.to_owned(), e);
-    let Some((tls, name)) = secured else {
-        return web.open(to).await.map_err(failed);
-    };
+    match secured {
+        Some((tls, name)) => Ok(Box::new(connect_tls(web, to, &tls, name).await?)),
+        None => connect_plain(web, to).await,
+    }
+}
+
+async fn connect_plain(web: &WebClient, to: &str) -> Result<Socket, ConnectError> {
+    web.open(to)
+        .await
+        .map_err(|error| ConnectError::Connect(to.to_owned(), error))
+}
+
+async fn connect_tls(
+    web: &WebClient,
+    to: &str,
+    tls: &ClientTls,
+    name: String,
+) -> Result<TlsStream<Socket>, ConnectError> {
     let config = tls.config().ok_or(ConnectError::NoCertificate)?;
     // The host of a numeric IPv6 address comes in brackets.
     let bare = name
@@ -356,12 +391,11 @@ async fn connect(
         .trim_end_matches(']')
         .to_owned();
     let server_name = ServerName::try_from(bare).map_err(|_| ConnectError::ServerName(name))?;
-    let socket = web.open(to).await.map_err(failed)?;
+    let socket = connect_plain(web, to).await?;
     let secured = TlsConnector::from(config).connect(server_name, socket);
-    match secured.await {
-        Ok(secured) => Ok(Box::new(secured)),
-        Err(error) => Err(ConnectError::Handshake(to.to_owned(), error)),
-    }
+    secured
+        .await
+        .map_err(|error| ConnectError::Handshake(to.to_owned(), error))
 }
 
 impl fmt::Debug for Channels {

@@ -241,3 +241,11 @@ groups:
         annotations:
           summary: Certificate {{ $labels.file }} in {{ $labels.cluster }} expires within two weeks.
           runbook_url: docs/guides/security.md#certificates
+
+      - alert: MeridianWitnessCertificateExpiring
+        expr: min by (cluster, member) (meridian_witness_certificate_seconds_left) < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of the witness at {{ $labels.member }} expires within two weeks.
+          runbook_url: docs/guides/security.md#certificates

@@ -88,6 +88,12 @@ impl Client {
         configured.unwrap_or_else(|| self.default_address.clone())
     }
 
+    pub fn members(&self) -> Vec<String> {
+        let address = self.address();
+        let members = address.split(',').map(str::trim).filter(|m| !m.is_empty());
+        members.map(str::to_owned).collect()
+    }
+
     pub async fn call<Q, A>(&self, path: &'static str, message: Q) -> Result<A, WitnessError>
     where
         Q: Message + 'static,
@@ -107,10 +113,10 @@ impl Client {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let (address, failures) = (self.address(), self.failures.load(Ordering::Relaxed));
-        let members = Vec::from_iter(address.split(',').map(str::trim).filter(|m| !m.is_empty()));
+        let failures = self.failures.load(Ordering::Relaxed);
+        let members = self.members();
         let member = members.get(failures % members.len().max(1));
-        let member = *member.ok_or(WitnessError::NotConfigured)?;
+        let member = member.ok_or(WitnessError::NotConfigured)?.as_str();
         let call = timeout(CALL_TIMEOUT, self.call_member(member, path, message));
         let cause = match call.await {
             Ok(Ok(response)) => return Ok(response),

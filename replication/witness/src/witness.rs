@@ -95,6 +95,11 @@ impl Witness {
         self.0.address()
     }
 
+    /// Returns the address of each member.
+    pub fn members(&self) -> Vec<String> {
+        self.0.members()
+    }
+
     /// Reads all registers and heartbeats.
     pub async fn snapshot(&self) -> Result<Snapshot, WitnessError> {
         let range = self.range(|prefix| RangeRequest::prefix(prefix.as_bytes()));

@@ -28,6 +28,9 @@ use replication_verify::results::VerificationStore;
 use tonic::{Status, service::RoutesBuilder};
 
 use super::{archival, context::NodeContext, request_limit::ByMethod};
+use witness_certificates::WitnessCertificates;
+
+mod witness_certificates;
 
 /// The state that the frontend shares with the failover service.
 pub(super) struct FailoverState {
@@ -128,7 +131,7 @@ impl FailoverState {
                 limit
             )
         }));
-        let deps = self.deps(context, membership, extension, archival_failures);
+        let deps = self.deps(context, membership, extension, archival_failures, &jobs);
         let service = Failovers::start(deps, context.metrics.clone(), &jobs);
         self.service.get_or_init(|| Arc::downgrade(&service));
         // Nothing scrapes a simulated cluster.
@@ -159,7 +162,9 @@ impl FailoverState {
         membership: &Membership,
         extension: Arc<Extension>,
         archival_failures: ArchivalFailures,
+        jobs: &Jobs,
     ) -> FailoverDeps {
+        let of_witness = WitnessCertificates::start(context, jobs);
         let certificates = context.certificates.in_use.clone();
         FailoverDeps {
             extension,
@@ -173,7 +178,9 @@ impl FailoverState {
             probe: self.probe.clone(),
             witness: context.witness.clone(),
             records: context.store.record.clone(),
-            certificates: Box::new(move || certificates.expiries()),
+            certificates: Box::new(move || {
+                [certificates.expiries(), of_witness.expiries()].concat()
+            }),
             target_checks: vec![
                 context.archive_check(),
                 context.pause_check(),
