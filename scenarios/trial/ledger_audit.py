@@ -41,7 +41,9 @@ class LedgerAudit:
     async def wait_until_settled(self) -> None:
         async def is_settled() -> bool:
             self.settled = await self.deployment.active.read_ledger() or {}
-            return self.settled.get("is_complete") or self._state() not in (None, "waiting")
+            # A lossless failover is complete at once, but its entries arrive only with the old cluster.
+            state = self._state()
+            return bool(self.settled.get("is_complete")) if state is None else state != "waiting"
 
         await until(f"the ledger of failover {self.operation_id} has a final state", is_settled)
 

@@ -79,7 +79,11 @@ pub(crate) async fn run(command: LedgerCommand) -> anyhow::Result<ExitCode> {
         }
         LedgerCommand::Export(mut query) => {
             let ledger = read::ledger(&mut query).await?;
-            for coverage in ledger.failovers.iter().filter(|c| !c.is_complete()) {
+            for coverage in ledger
+                .failovers
+                .iter()
+                .filter(|c| !c.is_complete() || c.is_waiting())
+            {
                 tell!("warning: {}", coverage.headline());
             }
             if let Some(target) = &ledger.other_target {

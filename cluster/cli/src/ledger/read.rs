@@ -174,10 +174,19 @@ async fn last_target(
 }
 
 impl Coverage {
-    /// Whether every acknowledged write is accounted for, and the old cluster will send no more.
+    /// Whether every acknowledged write is accounted for. After a lossless failover, that does not
+    /// depend on the old cluster.
     pub(super) fn is_complete(&self) -> bool {
-        self.wire_state == CoverageState::Complete
-            || self.is_lossless && self.wire_state == CoverageState::SourceLost
+        match self.wire_state {
+            CoverageState::Complete => true,
+            CoverageState::Waiting | CoverageState::SourceLost => self.is_lossless,
+            CoverageState::Expired | CoverageState::Unspecified => false,
+        }
+    }
+
+    /// Whether the old cluster can still add entries.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.wire_state == CoverageState::Waiting
     }
 
     pub(super) fn headline(&self) -> String {

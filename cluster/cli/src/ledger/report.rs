@@ -13,7 +13,7 @@ use crate::output;
 pub(super) struct LedgerReport {
     pub namespace: String,
     cluster: String,
-    /// True only if this cluster can confirm that every write is accounted for.
+    /// True only if this cluster can confirm that every acknowledged write is accounted for.
     pub is_complete: bool,
     /// The target of the last forced failover, if it is another cluster.
     other_target: Option<String>,
@@ -125,8 +125,8 @@ impl LedgerReport {
                 "writes that arrived after a failover: {}",
                 counts.join(", ")
             ),
-            (true, false) if self.is_complete => "no write arrived after a failover".to_owned(),
             (true, false) if self.is_lossless() => "the ledger lists no unacknowledged write".to_owned(),
+            (true, false) if self.is_complete => "no write arrived after a failover".to_owned(),
             (true, false) => "the ledger lists no write, which does not rule out a loss".to_owned(),
             (true, true) => {
                 "no entry matches; writes that were replicated before a failover have none, and some entries have no request ID"
@@ -338,7 +338,7 @@ mod tests {
     #[test]
     fn only_the_servers_verdict_makes_a_failover_lossless() {
         for (state, is_lossless, is_complete) in [
-            (CoverageState::Waiting, true, false),
+            (CoverageState::Waiting, true, true),
             (CoverageState::Waiting, false, false),
             (CoverageState::SourceLost, true, true),
             (CoverageState::SourceLost, false, false),
