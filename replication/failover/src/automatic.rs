@@ -9,6 +9,7 @@ mod explain;
 mod heartbeat;
 pub(crate) mod member;
 mod metrics;
+mod outages;
 mod runner;
 pub(crate) mod standby;
 pub(crate) mod status;

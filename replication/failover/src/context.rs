@@ -106,6 +106,7 @@ impl FailoverDeps {
             witness: self.witness.clone(),
             records: self.records.clone(),
             operations: self.services().operations.clone(),
+            audit: self.services().audit.clone(),
         }
     }
 

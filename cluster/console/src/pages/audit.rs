@@ -1,6 +1,6 @@
 //! This cluster's audit log, newest first. An action and its result share a row.
 
-mod change;
+pub(super) mod change;
 
 use cluster_audit_entry::{Entry, Proof};
 use maud::{Markup, html};

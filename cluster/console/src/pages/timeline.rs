@@ -1,19 +1,19 @@
 //! A namespace's outages, decisions and armings, newest first, each with its recorded evidence.
 //!
-//! Decisions come from the operations. Armings and changes of protection come from the audit logs,
-//! which only administrators may read.
+//! Decisions come from the operations. Armings, changes of protection and outages of the witness come
+//! from the audit logs, which only administrators may read.
 
 use cluster_audit_entry::Entry;
 use futures::future::join_all;
 use maud::{Markup, html};
-use namespaces_keys::{AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, DurabilityRequest, Setting};
+use namespaces_keys::Setting;
 use proto_failover::meridian::failover::v1::{
     GetStatusResponse, ListOperationsRequest, Operation, OperationKind, Outcome,
 };
 use proto_messages::meridian::audit::v1::ListAuditEntriesRequest;
 use tonic::Status;
 
-use super::{namespace, operation};
+use super::{audit::change::describe_protection, namespace, operation};
 use crate::{
     command::Command,
     format,
@@ -152,7 +152,7 @@ fn author(who: &str, reason: &str) -> Markup {
 fn of_log(entries: &[Entry], namespace: &Namespace, operations: &[Operation]) -> Vec<Event> {
     let mut events = Vec::new();
     for (index, action) in entries.iter().enumerate() {
-        if action.ends != 0 || ![&namespace.name, &namespace.id].contains(&&action.namespace) {
+        if action.ends != 0 || !concerns(action, namespace) {
             continue;
         }
         let end = entries[index..]
@@ -164,6 +164,14 @@ fn of_log(entries: &[Entry], namespace: &Namespace, operations: &[Operation]) ->
         }
     }
     events
+}
+
+fn concerns(action: &Entry, namespace: &Namespace) -> bool {
+    match action.what.as_str() {
+        // A cluster has one witness for all namespaces.
+        "WitnessLost" | "WitnessReturned" => namespace.automatic != Setting::Off,
+        _ => [&namespace.name, &namespace.id].contains(&&action.namespace),
+    }
 }
 
 /// The standby is down when the active cluster continues alone, so it may get only the audit entry.
@@ -187,6 +195,8 @@ fn of_action(action: &Entry, end: &Entry) -> Option<Event> {
     let (tone, title, detail) = match action.what.as_str() {
         "AdvanceSynchronousReplication" => (Tone::Good, format::capitalized(step), evidence),
         "ContinueAlone" => (Tone::Warn, "Loss of the standby".to_owned(), evidence),
+        "WitnessLost" => (Tone::Warn, "Loss of the witness".to_owned(), evidence),
+        "WitnessReturned" => (Tone::Good, "Return of the witness".to_owned(), evidence),
         "UpdateNamespace" | "OverrideWitness" => (
             Tone::Neutral,
             describe_change(&end.after)?,
@@ -206,24 +216,7 @@ fn describe_change(after: &str) -> Option<String> {
     let changes = after
         .split("; ")
         .find_map(|part| part.strip_prefix("changed "))?;
-    let titles = Vec::from_iter(changes.split(", ").filter_map(|change| {
-        let (key, values) = change.split_once(" from ")?;
-        let (_, value) = values.split_once(" to ")?;
-        match key {
-            DURABILITY_KEY => Some(match DurabilityRequest::parse(value)? {
-                DurabilityRequest::Async => "Durability set to asynchronous",
-                _ => "Durability set to synchronous",
-            }),
-            AUTOMATIC_FAILOVER_KEY => Some(match value.parse().ok()? {
-                Setting::Off => "Automatic failover turned off",
-                Setting::Overridden => "Witness overridden",
-                Setting::On(policy) if policy.from != 0 => "Automatic failover suspended",
-                Setting::On(policy) if policy.observes => "Automatic failover set to observe",
-                Setting::On(_) => "Automatic failover turned on",
-            }),
-            _ => None,
-        }
-    }));
+    let titles = Vec::from_iter(changes.split(", ").filter_map(describe_protection));
     (!titles.is_empty()).then(|| titles.join(". "))
 }
 

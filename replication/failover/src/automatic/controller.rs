@@ -24,8 +24,10 @@ use tokio::{
 
 use super::{
     deps::{AutomaticDeps, RING_KEY},
+    explain,
     heartbeat::{self, Reading, ReadingError},
     member::Member,
+    outages::Outages,
     runner::Runner,
 };
 use crate::{
@@ -60,6 +62,7 @@ struct Controller {
     /// The namespaces whose current failure has been recorded in observe mode.
     observed: BTreeSet<NamespaceId>,
     last_round: Round,
+    outages: Outages,
     /// The witness's responses during its latest failure.
     contact: Option<Contact>,
 }
@@ -89,6 +92,7 @@ pub(super) fn start(deps: Arc<AutomaticDeps>, metrics: &Metrics, jobs: &Jobs) {
         storing: Runner::new(&tasks, CONCURRENT_STORES),
         observed: BTreeSet::new(),
         last_round: Round::Completed,
+        outages: Outages::new(&tasks),
         contact: None,
     });
 }
@@ -129,6 +133,7 @@ impl Controller {
     fn reset(&mut self) {
         self.set_peers(BTreeSet::new());
         self.contact = None;
+        self.outages.forget();
         self.last_round = Round::Completed;
         self.witness_unavailable.set(0);
     }
@@ -236,6 +241,7 @@ impl Controller {
             match decide(&member.row(), &evidence) {
                 Step::Rest | Step::Wait(_) => {}
                 Step::Arm { claim, armed } => {
+                    let cause = explain::arming(&member.row(), &evidence);
                     let current = witnessed.register;
                     self.arm(
                         member,
@@ -244,6 +250,7 @@ impl Controller {
                             claim,
                             armed,
                         },
+                        cause,
                     );
                 }
                 Step::Write(register) => writes.push((witnessed.register, register)),
@@ -278,12 +285,13 @@ impl Controller {
         }
     }
 
-    fn arm(&mut self, member: &Member, registers: Registers) {
+    fn arm(&mut self, member: &Member, registers: Registers, cause: &'static str) {
         let id = &member.namespace.id;
         let deps = self.deps.clone();
         let namespace = member.namespace.clone();
         let step = async move {
-            let result = arming::run(&deps.cluster, &deps.witness, namespace, registers).await;
+            let result =
+                arming::run(&deps.cluster, &deps.witness, namespace, registers, cause).await;
             if result.is_err() {
                 sleep(ARM_BACKOFF).await;
             }
@@ -312,6 +320,7 @@ impl Controller {
                 if had_failed {
                     tracing::info!("automatic failover is available again");
                 }
+                self.outages.observe_success(&self.deps);
                 self.last_round = round;
                 return;
             }
@@ -323,6 +332,7 @@ impl Controller {
         run.failed(&cause);
         self.last_round = match cause {
             ReadingError::Witness(error) => {
+                self.outages.observe_failure(&self.deps, &error);
                 // If this fails too, the status still notices that the heartbeat has stopped.
                 let _ = timeout(PART_TIMEOUT, heartbeat::store_error(&self.deps, &error)).await;
                 Round::WitnessFailed

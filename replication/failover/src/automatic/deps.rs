@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use cluster_audit::AuditLog;
 use cluster_probe::Probe;
 use namespaces::{Namespace, Registry};
 use proto_ids::Timestamp;
@@ -24,6 +25,7 @@ pub(crate) struct AutomaticDeps {
     /// Stores this cluster's heartbeat, and the webhook's outbox.
     pub records: Arc<dyn RecordStore>,
     pub operations: OperationLog,
+    pub audit: AuditLog,
 }
 
 impl AutomaticDeps {

@@ -3,7 +3,7 @@
 
 use cluster_runtime::terminal::shell_option;
 use proto_failover::meridian::failover::v1::ServingReport;
-use replication_witness_rules::{Obstacle, Register, Row, Step};
+use replication_witness_rules::{Evidence, Obstacle, Register, Row, State, Step, armed_register};
 use tonic::Status;
 
 use super::member::Member;
@@ -86,5 +86,21 @@ pub(super) fn obstacle(
         Obstacle::WaitsForStandby | Obstacle::Suspended => {
             format!("the policy prevents it; run `meridian auto enable {namespace}`")
         }
+    }
+}
+
+/// Why the register must be armed, for the audit log.
+pub(super) fn arming(row: &Row<'_>, evidence: &Evidence<'_>) -> &'static str {
+    let Some(register) = evidence.register else {
+        return "the witness had no register";
+    };
+    match register.state {
+        State::Alone => "the active cluster had continued alone",
+        State::TakenOver => "the standby had taken over",
+        State::Revoked => "a change, a recovery or an unfinished arming had revoked it",
+        State::InSync if armed_register(row, evidence) == Err(Obstacle::SessionEnded) => {
+            "a heartbeat was interrupted, or the witness or a database was replaced"
+        }
+        State::InSync => "the policy or the phase had changed",
     }
 }

@@ -37,6 +37,8 @@ struct ArmingActions<'a> {
     standby: Standby<'a>,
     witness: &'a Witness,
     registers: Registers,
+    /// Why the register was not armed.
+    cause: &'a str,
 }
 
 pub(crate) async fn run(
@@ -44,12 +46,14 @@ pub(crate) async fn run(
     witness: &Witness,
     namespace: Arc<Namespace>,
     mut registers: Registers,
+    cause: &str,
 ) -> Result<(), Conclusion> {
     registers.armed.epoch = cluster.env.random.uuid().simple().to_string();
     let mut actions = ArmingActions {
         standby: Standby::of(cluster, &namespace)?,
         witness,
         registers,
+        cause,
     };
     let mut row = NamespaceRow::new(cluster, namespace, cluster.clusters.current_name());
     executor::run(Arming, &mut actions, &mut row)
@@ -97,7 +101,11 @@ impl ArmingActions<'_> {
         let epoch = &self.registers.armed.epoch;
         let version = row.current().failover_version;
         let record = PhaseRecord::guaranteed(version, self.standby.databases.pair(), Some(epoch));
-        row.write(Change::Phase(record)).await?;
+        let reason = &format!(
+            "arming automatic failover: {}; a comparison found every write in the standby",
+            self.cause
+        );
+        row.write(Change::Phase { record, reason }).await?;
         tracing::info!(namespace = %row.current().name, epoch, "arming automatic failover");
         Ok(())
     }

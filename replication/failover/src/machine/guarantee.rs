@@ -47,13 +47,25 @@ impl Actions<GuaranteeAction> for Standby<'_> {
             GuaranteeAction::AwaitConfirmation => self.await_confirmation().await,
             GuaranteeAction::Compare => self.compare().await,
             GuaranteeAction::StoreEnforced => {
-                store(row, PhaseRecord::new(SyncPhase::Enforced, version)).await
+                let evidence = match row.current().synchronous().map(|sync| sync.phase) {
+                    Some(SyncPhase::Guaranteed) => {
+                        "a database was replaced or could not be identified".to_owned()
+                    }
+                    _ => format!("{} has caught up, so writes wait for it", self.name),
+                };
+                store(
+                    row,
+                    PhaseRecord::new(SyncPhase::Enforced, version),
+                    &evidence,
+                )
+                .await
             }
             GuaranteeAction::CompareChanges => self.compare_changes().await,
             GuaranteeAction::StoreGuaranteed => {
                 store(
                     row,
                     PhaseRecord::guaranteed(version, self.databases.pair(), None),
+                    &format!("a comparison found every write in {}", self.name),
                 )
                 .await
             }
@@ -61,9 +73,14 @@ impl Actions<GuaranteeAction> for Standby<'_> {
     }
 }
 
-async fn store(row: &mut NamespaceRow, record: PhaseRecord<'_>) -> Result<(), Conclusion> {
+async fn store(
+    row: &mut NamespaceRow,
+    record: PhaseRecord<'_>,
+    evidence: &str,
+) -> Result<(), Conclusion> {
     let phase = record.phase().name();
-    row.write(Change::Phase(record)).await?;
+    let reason = &format!("synchronous replication is {phase}: {evidence}");
+    row.write(Change::Phase { record, reason }).await?;
     tracing::info!(namespace = %row.current().name, phase, "synchronous replication advanced");
     Ok(())
 }

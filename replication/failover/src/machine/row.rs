@@ -41,7 +41,10 @@ pub(super) enum Change<'a> {
     ContinueAlone {
         reason: &'a str,
     },
-    Phase(PhaseRecord<'a>),
+    Phase {
+        record: PhaseRecord<'a>,
+        reason: &'a str,
+    },
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -114,7 +117,7 @@ impl NamespaceRow {
     pub async fn write(&mut self, change: Change<'_>) -> Result<(), WriteError> {
         let write = change.kind();
         let manager = change.audited_by(&self.manager);
-        if matches!(change, Change::Phase(_)) {
+        if matches!(change, Change::Phase { .. }) {
             // A comparison takes long, and a restored database can repeat a row's version.
             self.read().await?;
         }
@@ -199,7 +202,7 @@ impl NamespaceRow {
                     self.basis.failover_version,
                 ))
             },
-            Change::Phase(record) => phase(record),
+            Change::Phase { record, .. } => phase(record),
         }
     }
 }
@@ -212,7 +215,7 @@ impl Change<'_> {
             Self::HandOver => Write::HandOver,
             Self::Force(_) => Write::Force,
             Self::TakeOver { .. } => Write::TakeOver,
-            Self::ContinueAlone { .. } | Self::Phase(_) => Write::Phase,
+            Self::ContinueAlone { .. } | Self::Phase { .. } => Write::Phase,
         }
     }
 
@@ -223,16 +226,7 @@ impl Change<'_> {
             // Audit queries find every forced failover under this name.
             Self::TakeOver { reason } => manager.acting("UpdateNamespace", *reason),
             Self::ContinueAlone { reason } => manager.acting("ContinueAlone", *reason),
-            Self::Phase(record) => {
-                let reason = match record.epoch() {
-                    Some(_) => {
-                        "arming automatic failover: a comparison found every write in the standby"
-                            .to_owned()
-                    }
-                    None => format!("synchronous replication is {}", record.phase().name()),
-                };
-                manager.acting("AdvanceSynchronousReplication", reason)
-            }
+            Self::Phase { reason, .. } => manager.acting("AdvanceSynchronousReplication", *reason),
         }
     }
 }

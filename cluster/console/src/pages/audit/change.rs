@@ -4,6 +4,9 @@
 //! this module does not know is shown as it is stored.
 
 use cluster_runtime::terminal::counted;
+use namespaces_keys::{
+    AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, DurabilityRequest, SYNC_PHASE_KEY, Setting,
+};
 
 /// A namespace, as an entry describes it before or after an action.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -52,6 +55,50 @@ pub(super) fn describe<'a>(what: &'a str, before: &str, after: &str) -> Option<C
         false => sentences.join(" "),
     };
     Some(Change { title, sentences })
+}
+
+/// Describes the new durability or policy in "KEY from OLD to NEW".
+pub(crate) fn describe_protection(change: &str) -> Option<&'static str> {
+    match new_value(change)? {
+        (DURABILITY_KEY, value) => Some(match DurabilityRequest::parse(value)? {
+            DurabilityRequest::Async => "Durability set to asynchronous",
+            _ => "Durability set to synchronous",
+        }),
+        (AUTOMATIC_FAILOVER_KEY, value) => Some(match value.parse().ok()? {
+            Setting::Off => "Automatic failover turned off",
+            Setting::Overridden => "Automatic failover turned off without the witness",
+            Setting::On(policy) if policy.from != 0 => "Automatic failover suspended",
+            Setting::On(policy) if policy.observes => "Automatic failover set to observe",
+            Setting::On(_) => "Automatic failover turned on",
+        }),
+        _ => None,
+    }
+}
+
+/// Returns the key and its new value.
+fn new_value(change: &str) -> Option<(&str, &str)> {
+    let (key, values) = change.split_once(" from ")?;
+    Some((key, values.split_once(" to ")?.1))
+}
+
+fn describe_settings(changes: &str) -> Vec<String> {
+    let mut sentences = Vec::new();
+    let mut others = Vec::new();
+    for change in changes.split(", ") {
+        if let Some(protection) = describe_protection(change) {
+            sentences.push(format!("{protection}."));
+        } else if let Some((SYNC_PHASE_KEY, record)) = new_value(change)
+            && let Some((phase, _)) = record.split_once(':')
+        {
+            sentences.push(format!("Its phase is {phase}."));
+        } else {
+            others.push(change);
+        }
+    }
+    if !others.is_empty() {
+        sentences.push(format!("Changed: {}.", others.join(", ")));
+    }
+    sentences
 }
 
 impl<'a> State<'a> {
@@ -106,6 +153,8 @@ fn title<'a>(what: &'a str, before: &State, after: &State) -> &'a str {
         "UpdateNamespace" if has_moved => "Failover",
         "DeleteNamespace" => "Namespace deletion",
         "OverrideWitness" => "Witness overridden",
+        "AdvanceSynchronousReplication" => "Synchronous replication",
+        "ContinueAlone" => "Loss of the standby",
         "UpdateNamespace" => "Namespace change",
         other => other,
     }
@@ -147,7 +196,7 @@ fn differences(before: &State, after: &State) -> Vec<String> {
     match after.changed {
         // The sentence above has that change.
         Some("retention") if before.retention_days != after.retention_days => {}
-        Some(settings) => sentences.push(format!("Changed: {settings}.")),
+        Some(settings) => sentences.extend(describe_settings(settings)),
         None if sentences.is_empty() && before.config_version != after.config_version => {
             sentences.push("Its settings changed.".to_owned());
         }
@@ -221,7 +270,7 @@ mod tests {
                 "OverrideWitness",
                 WEST,
                 format!("{WEST}; changed meridian.automaticFailover from on to override"),
-                "Witness overridden: Changed: meridian.automaticFailover from on to override.",
+                "Witness overridden: Automatic failover turned off without the witness.",
             ),
             (
                 "RegisterNamespace",
