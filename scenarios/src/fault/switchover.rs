@@ -87,6 +87,8 @@ impl Hands<'_> {
             &pause,
             "--namespace",
             &namespace,
+            // The next step must see the state directly after the move.
+            "--wait=0s",
         ];
         let Typed { end, mut lines } = self.type_in(ask, &words)?;
         let mut printed = Vec::new();

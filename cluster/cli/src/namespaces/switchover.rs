@@ -23,6 +23,9 @@ use crate::{
     output,
     preflight::Preflight,
 };
+use protection::ProtectionAfter;
+
+mod protection;
 
 /// A planned failover.
 #[derive(Clone, Debug, Args)]
@@ -48,6 +51,10 @@ pub struct SwitchoverArgs {
     /// still refused.
     #[arg(long)]
     pub accept_unknown: bool,
+    /// How long to wait afterwards until a synchronous namespace has its configured protection. The
+    /// result does not change the exit code. 0s skips this check.
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = proto_ids::duration_argument)]
+    pub wait: Duration,
     /// Guards against mistakes and repetition.
     #[command(flatten)]
     pub operation: OperationArgs,
@@ -82,6 +89,8 @@ struct Report {
     /// `None` for a dry run and with an older server.
     operation_id: Option<String>,
     preflight: Option<Preflight>,
+    /// Only after a confirmed switchover of a synchronous namespace.
+    protection: Option<ProtectionAfter>,
 }
 
 pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
@@ -116,7 +125,11 @@ pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
         None => run_on_older_server(&server, &action, request, print).await?,
     };
     let rejection = rejection(&operation);
-    let report = Report::new(&args, operation);
+    let mut report = Report::new(&args, operation);
+    if report.switched && !report.unconfirmed && !args.wait.is_zero() {
+        report.protection =
+            ProtectionAfter::wait(&server, &args.namespace, &args.to, args.wait).await;
+    }
     args.global
         .output
         .print(&report, |r| conclusion(r, args.dry_run))?;
@@ -213,6 +226,7 @@ impl Report {
             is_still_paused: result.unconfirmed,
             operation_id: Some(operation.id).filter(|id| !id.is_empty()),
             preflight: operation.preflight.map(Preflight::from),
+            protection: None,
         }
     }
 }
@@ -260,5 +274,6 @@ fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
             report.reason, report.pause_ms
         )
     };
-    vec![line]
+    let protection = report.protection.iter().map(ProtectionAfter::line);
+    [line].into_iter().chain(protection).collect()
 }

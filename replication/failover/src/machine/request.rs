@@ -1,9 +1,10 @@
 //! The actions of an operator's or a plan's request, in the cluster that coordinates it.
 
 use cluster_audit::{Action, Begun};
+use cluster_runtime::terminal::counted;
 use namespaces::{Namespace, Refusal, rules::Activation};
 use proto_failover::meridian::failover::v1::{
-    CheckStatus, OperationKind, Outcome, StartOperationRequest,
+    CheckResult, CheckStatus, OperationKind, Outcome, Severity, StartOperationRequest,
 };
 use replication_failover_rules::{Kind, Mode, Request, RequestAction};
 use replication_verify::completeness::is_complete;
@@ -151,25 +152,9 @@ impl RequestActions<'_> {
         let report = checks::report(&evidence, self.request.strict);
         let strict_failures = verdict::strict_failures(&evidence, &report.checks).join(", ");
         self.evidence = Some(evidence);
-        let names = |status| {
-            let checks = report
-                .checks
-                .iter()
-                .filter(|check| check.status() == status);
-            Vec::from_iter(checks.map(|check| check.name.as_str()))
-        };
-        let failed = names(CheckStatus::Fail);
-        let mut summary = format!(
-            "{} checks passed, {} failed",
-            names(CheckStatus::Pass).len(),
-            failed.len()
-        );
-        if !failed.is_empty() {
-            summary = format!("{summary}: {}", failed.join(", "));
-        }
         self.journal
             .edit(|operation| operation.preflight = Some(report.clone()));
-        self.journal.step("preflight", summary);
+        self.journal.step("preflight", summarize(&report.checks));
         if !self.is_forced() {
             switchover::check_target_services(&report)?;
         }
@@ -339,4 +324,27 @@ impl RequestActions<'_> {
             self.journal.snapshot().id
         )
     }
+}
+
+fn summarize(checks: &[CheckResult]) -> String {
+    let mut passed = 0;
+    let mut failures = Vec::new();
+    let mut warnings = Vec::new();
+    for check in checks {
+        match (check.status(), check.severity()) {
+            (CheckStatus::Pass, _) => passed += 1,
+            (CheckStatus::Fail, Severity::Warning) => warnings.push(check.name.as_str()),
+            (CheckStatus::Fail, _) => failures.push(check.name.as_str()),
+            _ => {}
+        }
+    }
+    let mut summary = format!("{passed} checks passed, {} failed", failures.len());
+    if !failures.is_empty() {
+        summary += &format!(": {}", failures.join(", "));
+    }
+    if !warnings.is_empty() {
+        let count = counted(warnings.len(), "warning");
+        summary += &format!("; {count}: {}", warnings.join(", "));
+    }
+    summary
 }
