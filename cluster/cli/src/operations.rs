@@ -6,17 +6,20 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use proto_failover::meridian::failover::v1::{
-    GetOperationRequest, ListOperationsRequest, Operation, StartOperationRequest,
+    GetOperationRequest, ListOperationsRequest, Operation, Outcome, StartOperationRequest,
 };
 use serde::Serialize;
 
 use crate::{
     completeness::Found,
+    connect::Server,
     namespaces::OneArgs,
     output::{self, enum_name},
     preflight::Preflight,
 };
 use follow::StepShown;
+
+const SUCCESSORS_SEARCHED: usize = 200;
 
 /// Commands on the records of failovers.
 #[derive(Clone, Debug, Subcommand)]
@@ -54,6 +57,8 @@ struct OperationRecord {
     /// The limits and overrides of the request, as flags.
     options: Vec<String>,
     outcome: String,
+    /// For an `open` operation, the id of the later move that has made its confirmation irrelevant.
+    superseded_by: Option<String>,
     detail: String,
     start_time: Option<String>,
     end_time: Option<String>,
@@ -63,6 +68,8 @@ struct OperationRecord {
     preflight: Option<Preflight>,
     comparison: Option<Found>,
     steps: Vec<StepShown>,
+    #[serde(skip)]
+    wire_outcome: Outcome,
 }
 
 pub(crate) async fn run(command: FailoverCommand) -> anyhow::Result<ExitCode> {
@@ -76,22 +83,9 @@ pub(crate) async fn run(command: FailoverCommand) -> anyhow::Result<ExitCode> {
 async fn list(mut args: OneArgs, limit: usize) -> anyhow::Result<()> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
-    let (mut records, mut next_page_token) = (Vec::new(), String::new());
-    while records.len() < limit {
-        let request = ListOperationsRequest {
-            namespace: args.namespace.to_string(),
-            page_size: i32::try_from(limit - records.len()).unwrap_or(i32::MAX),
-            next_page_token,
-        };
-        let page = server.failover().list_operations(request).await;
-        let page = page
-            .map_err(|status| server.failover_error("list the failovers", status))?
-            .into_inner();
-        records.extend(page.operations.into_iter().map(OperationRecord::from));
-        next_page_token = page.next_page_token;
-        if next_page_token.is_empty() {
-            break;
-        }
+    let mut records = read_newest(&server, &args.namespace, limit).await?;
+    for index in 0..records.len() {
+        records[index].superseded_by = records[index].successor(&records);
     }
     args.global.output.print(&records, |records| {
         if records.is_empty() {
@@ -103,7 +97,14 @@ async fn list(mut args: OneArgs, limit: usize) -> anyhow::Result<()> {
         let rows = records.iter().map(|r| {
             let started = r.start_time.clone().unwrap_or_default();
             [
-                &r.id, &started, &r.kind, &r.from, &r.to, &r.outcome, &r.actor, &r.reason,
+                &r.id,
+                &started,
+                &r.kind,
+                &r.from,
+                &r.to,
+                &r.outcome_text(),
+                &r.actor,
+                &r.reason,
             ]
             .map(String::clone)
             .into()
@@ -117,6 +118,32 @@ async fn list(mut args: OneArgs, limit: usize) -> anyhow::Result<()> {
     })
 }
 
+async fn read_newest(
+    server: &Server,
+    namespace: &str,
+    limit: usize,
+) -> anyhow::Result<Vec<OperationRecord>> {
+    let mut records = Vec::new();
+    let mut next_page_token = String::new();
+    while records.len() < limit {
+        let request = ListOperationsRequest {
+            namespace: namespace.to_owned(),
+            page_size: i32::try_from(limit - records.len()).unwrap_or(i32::MAX),
+            next_page_token,
+        };
+        let page = server.failover().list_operations(request).await;
+        let page = page
+            .map_err(|status| server.failover_error("list the failovers", status))?
+            .into_inner();
+        records.extend(page.operations.into_iter().map(OperationRecord::from));
+        next_page_token = page.next_page_token;
+        if next_page_token.is_empty() {
+            break;
+        }
+    }
+    Ok(records)
+}
+
 async fn show(mut args: OneArgs, id: String) -> anyhow::Result<()> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
@@ -128,7 +155,11 @@ async fn show(mut args: OneArgs, id: String) -> anyhow::Result<()> {
     let response = server.failover().get_operation(request).await;
     let response =
         response.map_err(|status| server.failover_error("read the operation", status))?;
-    let record = OperationRecord::from(response.into_inner().operation.unwrap_or_default());
+    let mut record = OperationRecord::from(response.into_inner().operation.unwrap_or_default());
+    if record.wire_outcome == Outcome::Open {
+        let newest = read_newest(&server, &args.namespace, SUCCESSORS_SEARCHED).await?;
+        record.superseded_by = record.successor(&newest);
+    }
     args.global.output.print(&record, OperationRecord::lines)
 }
 
@@ -143,7 +174,8 @@ pub(crate) fn kind_name(request: &StartOperationRequest) -> String {
 
 impl From<Operation> for OperationRecord {
     fn from(operation: Operation) -> Self {
-        let outcome = enum_name(operation.outcome().as_str_name(), "OUTCOME_");
+        let wire_outcome = operation.outcome();
+        let outcome = enum_name(wire_outcome.as_str_name(), "OUTCOME_");
         let request = operation.request.unwrap_or_default();
         let span = |duration| output::wire_span(Some(&duration));
         let expected = &request.expected_active_cluster;
@@ -178,6 +210,8 @@ impl From<Operation> for OperationRecord {
             idempotency_key: request.idempotency_key,
             options: options.into_iter().flatten().collect(),
             outcome,
+            wire_outcome,
+            superseded_by: None,
             detail: operation.detail,
             start_time: output::moment(operation.start_time.as_ref()),
             end_time: output::moment(operation.end_time.as_ref()),
@@ -194,6 +228,36 @@ impl From<Operation> for OperationRecord {
 }
 
 impl OperationRecord {
+    /// A finished record never changes, so only a later one can show that `open` no longer matters.
+    fn successor(&self, others: &[Self]) -> Option<String> {
+        if self.wire_outcome != Outcome::Open {
+            return None;
+        }
+        let version = self.failover_version?;
+        let later = others
+            .iter()
+            .filter(|other| Some(version) < other.failover_version);
+        Some(later.min_by_key(|other| other.failover_version)?.id.clone())
+    }
+
+    fn outcome_text(&self) -> String {
+        match self.superseded_by {
+            Some(_) => "superseded".to_owned(),
+            None => self.outcome.clone(),
+        }
+    }
+
+    /// The remedy in the stored detail would undo the later move.
+    fn detail_text(&self) -> String {
+        match &self.superseded_by {
+            Some(id) => format!(
+                "{} did not confirm it, and operation {id} has since moved the namespace",
+                self.to
+            ),
+            None => self.detail.clone(),
+        }
+    }
+
     fn lines(&self) -> Vec<String> {
         let fields = [
             ("id", self.id.clone()),
@@ -204,8 +268,8 @@ impl OperationRecord {
                     self.kind, self.namespace, self.from, self.to
                 ),
             ),
-            ("outcome", self.outcome.clone()),
-            ("detail", self.detail.clone()),
+            ("outcome", self.outcome_text()),
+            ("detail", self.detail_text()),
             ("started", self.start_time.clone().unwrap_or_default()),
             ("ended", self.end_time.clone().unwrap_or_default()),
             (
