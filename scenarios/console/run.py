@@ -299,7 +299,7 @@ def the_controls_change_the_protection(site: Site) -> None:
     ):
         submit(site, change, **fields)
         wait_until_shown(site, ".figures", result)
-    assert site.west.run("auto", "status").stdout.count("on,interval=1 ") == 1
+    assert site.west.run("auto", "status").stdout.count("on, at most every 1 s ") == 1
     viewer.inspect("namespace-armed")
     viewer.open(site.west)
     wait_until_shown(site, "h1 .good", "Protected: 2 replicated namespaces")

@@ -254,6 +254,25 @@ async fn read(server: &Server, namespace: &str) -> anyhow::Result<Report> {
     }
 }
 
+/// The state shows a suspension. A policy of a later release is shown as it is stored.
+fn describe_policy(stored: &str) -> String {
+    let Ok(Setting::On(policy)) = stored.parse() else {
+        return stored.to_owned();
+    };
+    let mode = if policy.observes { "observe" } else { "on" };
+    let waits = if policy.waits {
+        ", waits for the standby"
+    } else {
+        ""
+    };
+    let interval = match policy.interval.as_secs() {
+        0 => String::new(),
+        seconds if seconds % 60 == 0 => format!(", at most every {} min", seconds / 60),
+        seconds => format!(", at most every {seconds} s"),
+    };
+    format!("{mode}{waits}{interval}")
+}
+
 /// Parses `--until` into seconds since the epoch.
 fn end_time(text: &str) -> Result<i64, String> {
     let now = crate::inside::now()
@@ -332,7 +351,7 @@ impl Report {
                     &*n.namespace,
                     &n.active,
                     standby,
-                    &n.policy,
+                    &describe_policy(&n.policy),
                     &n.state,
                     &n.detail,
                 ];
