@@ -54,7 +54,7 @@ enum Verb {
         #[arg(long, default_value = "drill-reports")]
         out: PathBuf,
         /// Output format. Progress goes to standard error.
-        #[arg(long, value_enum, default_value = "table")]
+        #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
         /// Run the short form in a deterministic simulation. It takes seconds instead of minutes,
         /// and a seed determines every random choice.
@@ -112,7 +112,7 @@ enum Verb {
         #[arg(long, default_value = "drill-reports")]
         out: PathBuf,
         /// Output format. Progress goes to standard error.
-        #[arg(long, value_enum, default_value = "table")]
+        #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
     /// Verify that simulated drills detect deliberately injected server bugs (mutants). Only
@@ -138,7 +138,7 @@ enum Verb {
         #[arg(long)]
         all_seeds: bool,
         /// Output format. Progress goes to standard error.
-        #[arg(long, value_enum, default_value = "table")]
+        #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
         /// Directory for reports and logs.
         #[arg(long, default_value = "drill-reports")]
@@ -150,7 +150,7 @@ enum Verb {
         #[arg(default_value = built_in::FOLDER)]
         folder: PathBuf,
         /// Output format.
-        #[arg(long, value_enum, default_value = "table")]
+        #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
     /// Validate drill files without running them.
@@ -158,6 +158,9 @@ enum Verb {
         /// Drill files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
     },
 }
 
@@ -281,33 +284,37 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             simulate::mutants::run(&request, &options)
         }
         Verb::List { folder, output } => list(&folder, output),
-        Verb::Check { files } => {
-            let mut good = true;
-            for path in files {
-                let checked = Drill::read(&path).and_then(|drill| {
-                    let invalid = || format!("invalid drill file {}", path.display());
-                    drill.check_settings().with_context(invalid)?;
-                    Ok(drill)
-                });
-                match checked {
-                    Ok(drill) => println!(
-                        "{}: {} steps, good",
-                        escape(&path.to_string_lossy()),
-                        drill.steps.len()
-                    ),
-                    Err(error) => {
-                        good = false;
-                        eprintln!("{}", escape_block(&format!("{error:#}")));
-                    }
-                }
-            }
-            Ok(if good {
-                ExitCode::SUCCESS
-            } else {
-                ExitCode::from(2)
-            })
+        Verb::Check { files, output } => check(&files, output),
+    }
+}
+
+fn check(files: &[PathBuf], output: Output) -> anyhow::Result<ExitCode> {
+    let mut code = ExitCode::SUCCESS;
+    let mut results = Vec::new();
+    for path in files {
+        let file = path.to_string_lossy();
+        let steps = Drill::read(path).and_then(|drill| {
+            let invalid = || format!("invalid drill file {file}");
+            drill.check_settings().with_context(invalid)?;
+            Ok(drill.steps.len())
+        });
+        if steps.is_err() {
+            code = ExitCode::from(2);
+        }
+        match (output, steps.map_err(|error| format!("{error:#}"))) {
+            (Output::Table, Ok(steps)) => println!("{}: {steps} steps, good", escape(&file)),
+            (Output::Table, Err(error)) => eprintln!("{}", escape_block(&error)),
+            (Output::Json, steps) => results.push(serde_json::json!({
+                "file": file,
+                "steps": steps.as_ref().ok(),
+                "error": steps.as_ref().err(),
+            })),
         }
     }
+    if output == Output::Json {
+        println!("{}", serde_json::to_string_pretty(&results)?);
+    }
+    Ok(code)
 }
 
 fn warn_if_not_deterministic() {

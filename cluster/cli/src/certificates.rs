@@ -14,8 +14,9 @@ use clap::{Args, Subcommand};
 use cluster_audit_entry::{Chain, Entry};
 use cluster_runtime::terminal::shell_option;
 use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
+use serde::Serialize;
 
-use crate::{audit, inside};
+use crate::{Format, audit, inside};
 
 /// The holder of the certificate that belongs to no cluster.
 pub(crate) const OPERATOR: &str = "operator";
@@ -49,6 +50,9 @@ pub enum CertsCommand {
         /// Who does it, and why.
         #[command(flatten)]
         by: Operator,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value_t = Format::Text)]
+        output: Format,
     },
     /// Revoke a cluster's or client's certificate, for example after its key was exposed.
     ///
@@ -66,6 +70,9 @@ pub enum CertsCommand {
         /// Who does it, and why.
         #[command(flatten)]
         by: Operator,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value_t = Format::Text)]
+        output: Format,
     },
 }
 
@@ -79,12 +86,27 @@ pub struct ClusterHost {
 /// For the audit log in the folder.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Operator {
-    /// Reason to record in audit.jsonl in the certificate directory.
+    /// Reason to record in the audit log, which for a CA is audit.jsonl in its directory.
     #[arg(long, default_value = "")]
-    reason: String,
-    /// Identity to record in audit.jsonl. Defaults to USER@HOST.
+    pub(crate) reason: String,
+    /// Identity to record in the audit log. Defaults to USER@HOST.
     #[arg(long)]
-    identity: Option<String>,
+    pub(crate) identity: Option<String>,
+}
+
+#[derive(Serialize)]
+struct IssuedFiles {
+    holder: String,
+    is_new: bool,
+    certificate: String,
+    key: String,
+    ca: String,
+}
+
+#[derive(Serialize)]
+struct Revocation {
+    holder: String,
+    revocation_list: String,
 }
 
 pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
@@ -96,6 +118,7 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
             host,
             renew,
             by,
+            output,
         } => {
             for ClusterHost { cluster, .. } in &host {
                 ensure!(
@@ -112,30 +135,34 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
             let clients = clients
                 .iter()
                 .map(|holder| (holder.as_str(), Leaf::client(holder)));
+            let mut all = Vec::new();
             for (holder, leaf) in servers.chain(clients) {
                 let leaf = if renew { leaf.renewed() } else { leaf };
-                let issued = by.issue(&dir, holder, &leaf)?;
-                let what = if issued.is_new { "issued" } else { "kept" };
-                say!(
-                    "{what}  {}  {}  (CA {})",
-                    issued.certificate.display(),
-                    issued.key.display(),
-                    issued.ca.display()
-                );
+                let files = IssuedFiles::new(holder, &by.issue(&dir, holder, &leaf)?);
+                // Printed now, so that a later failure does not hide a replaced certificate.
+                if output == Format::Text {
+                    say!("{}", files.line());
+                }
+                all.push(files);
+            }
+            if output == Format::Json {
+                output.print(&all, |_| Vec::new())?;
             }
         }
-        CertsCommand::Revoke { dir, cluster, by } => {
+        CertsCommand::Revoke {
+            dir,
+            cluster,
+            by,
+            output,
+        } => {
             let list = certs::revoke::revoke(&dir, &cluster);
             let list =
                 list.with_context(|| format!("cannot revoke the certificate of {cluster}"))?;
-            say!("revoked  {cluster}  (list {})", list.display());
-            say!(
-                "it takes effect when you copy the list over the one that each server and witness names"
-            );
-            let is_client = current_hosts(&dir, &cluster).is_some_and(|hosts| hosts.is_empty());
-            let holder = shell_option(if is_client { "--clients" } else { "--clusters" }, &cluster);
-            let folder = shell_option("--dir", &dir.display().to_string());
-            say!("to issue a replacement: meridian certs issue --renew {holder} {folder}");
+            let revocation = Revocation {
+                holder: cluster.clone(),
+                revocation_list: list.display().to_string(),
+            };
+            output.print(&revocation, |revocation| revocation.lines(&dir))?;
             by.did(&dir, "RevokeCertificate", &cluster)?;
         }
     }
@@ -168,6 +195,40 @@ pub(crate) fn host_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
+impl IssuedFiles {
+    fn new(holder: &str, issued: &Issued) -> Self {
+        Self {
+            holder: holder.to_owned(),
+            is_new: issued.is_new,
+            certificate: issued.certificate.display().to_string(),
+            key: issued.key.display().to_string(),
+            ca: issued.ca.display().to_string(),
+        }
+    }
+
+    fn line(&self) -> String {
+        let what = if self.is_new { "issued" } else { "kept" };
+        format!(
+            "{what}  {}  {}  (CA {})",
+            self.certificate, self.key, self.ca
+        )
+    }
+}
+
+impl Revocation {
+    fn lines(&self, dir: &Path) -> Vec<String> {
+        let is_client = current_hosts(dir, &self.holder).is_some_and(|hosts| hosts.is_empty());
+        let flag = if is_client { "--clients" } else { "--clusters" };
+        let holder = shell_option(flag, &self.holder);
+        let folder = shell_option("--dir", &dir.display().to_string());
+        vec![
+format!("revoked  {}  (list {})", self.holder, self.revocation_list),
+"it takes effect when you copy the list over the one that each server and witness names".to_owned(),
+format!("to issue a replacement: meridian certs issue --renew {holder} {folder}"),
+]
+    }
+}
+
 impl FromStr for ClusterHost {
     type Err = &'static str;
 
@@ -190,6 +251,14 @@ impl Operator {
             self.did(dir, "IssueCertificate", holder)?;
         }
         Ok(issued)
+    }
+
+    /// Revokes the holder's certificates, records that in the audit log, and returns the list's file.
+    pub(crate) fn revoke(&self, dir: &Path, holder: &str) -> anyhow::Result<PathBuf> {
+        let list = certs::revoke::revoke(dir, holder)
+            .with_context(|| format!("cannot revoke the certificate of {holder}"))?;
+        self.did(dir, "RevokeCertificate", holder)?;
+        Ok(list)
     }
 
     fn did(&self, dir: &Path, what: &str, holder: &str) -> anyhow::Result<()> {

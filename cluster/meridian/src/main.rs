@@ -41,10 +41,22 @@ enum Command {
     /// It keeps its state in one SQLite file. For a replicated witness, use etcd.
     Witness(cluster_server::WitnessArgs),
     /// Set up, upgrade and maintain a cluster's database.
-    #[command(subcommand)]
-    Schema(cluster_server::SchemaCommand),
+    #[command(arg_required_else_help = true)]
+    Schema {
+        #[command(subcommand)]
+        command: cluster_server::SchemaCommand,
+        /// Output format.
+        #[arg(long, short, global = true, value_enum, default_value = "text")]
+        output: cluster_server::Output,
+    },
     /// Back up an SQLite database while its server is running.
-    Backup(cluster_server::BackupArgs),
+    Backup {
+        #[command(flatten)]
+        args: cluster_server::BackupArgs,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "text")]
+        output: cluster_server::Output,
+    },
     /// Run disaster-recovery drills.
     Drill(scenarios::DrillArgs),
     /// Benchmark a Temporal-compatible server.
@@ -136,7 +148,9 @@ fn parse_arguments() -> Result<Arguments, clap::Error> {
         let command = Command::HealthCheck(Box::new(program?));
         return Ok(Arguments { command });
     }
-    let matches = overview::group_commands(Arguments::command()).try_get_matches()?;
+    let matches = overview::group_commands(Arguments::command())
+        .try_get_matches()
+        .map_err(|error| overview::suggest_nested(&Arguments::command(), error))?;
     Arguments::from_arg_matches(&matches)
 }
 
@@ -205,8 +219,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             None => cluster_server::server(args, env()).await,
         },
         Command::Witness(args) => cluster_server::witness(args, env()).await,
-        Command::Schema(command) => cluster_server::schema(command).await,
-        Command::Backup(args) => cluster_server::backup(args).await,
+        Command::Schema { command, output } => cluster_server::schema_with(command, output).await,
+        Command::Backup { args, output } => cluster_server::backup_with(args, output).await,
         Command::Drill(args) => scenarios::run(args).await,
         Command::Bench(args) => scenarios_load::bench::run(args).await,
         Command::BenchFailover(args) => scenarios_load::bench::failover::run(args).await,

@@ -1,6 +1,9 @@
 //! The top-level help, which groups the commands by job. clap itself prints only one list.
 
-use clap::Command;
+use clap::{
+    Command,
+    error::{ContextKind, ContextValue},
+};
 
 /// Each heading ends in "commands", by which the surface test finds the lists.
 const GROUPS: [(&str, &[&str]); 5] = [
@@ -59,4 +62,29 @@ pub fn group_commands(root: Command) -> Command {
     }
     text += &format!("\n{header}Options:{header:#}\n{{options}}");
     root.help_template(text)
+}
+
+/// Suggests `namespace switchover` for `meridian switchover`. clap compares only the names of one
+/// level, and would suggest `failover`, which moves nothing.
+pub fn suggest_nested(root: &Command, mut error: clap::Error) -> clap::Error {
+    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
+    if std::env::args_os()
+        .nth(1)
+        .is_none_or(|first| first != **typed)
+    {
+        return error;
+    }
+    let groups = root
+        .get_subcommands()
+        .filter(|group| group.find_subcommand(typed).is_some());
+    let meant = Vec::from_iter(groups.map(|group| format!("{} {typed}", group.get_name())));
+    if !meant.is_empty() {
+        error.insert(
+            ContextKind::SuggestedSubcommand,
+            ContextValue::Strings(meant),
+        );
+    }
+    error
 }

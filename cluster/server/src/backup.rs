@@ -9,10 +9,12 @@ use anyhow::Context;
 use clap::Args;
 use futures::future::LocalBoxFuture;
 use schema_sql::Options;
+use serde_json::json;
 
 use crate::{
     config,
     datastore::{self, sql_databases},
+    output::Output,
 };
 
 /// The source and the destination of a backup.
@@ -34,10 +36,18 @@ pub struct BackupArgs {
 ///
 /// Boxed: the code of an `async fn` is generated where it is awaited, here once more for the binary.
 pub fn backup(args: BackupArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
-    Box::pin(run_backup(args))
+    backup_with(args, Output::Text)
 }
 
-async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
+/// Like [`backup`], in the given format.
+pub fn backup_with(
+    args: BackupArgs,
+    output: Output,
+) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+    Box::pin(run_backup(args, output))
+}
+
+async fn run_backup(args: BackupArgs, output: Output) -> anyhow::Result<ExitCode> {
     let mut is_last_optional = false;
     let sources = match (&args.config, &args.data) {
         (Some(file), _) => {
@@ -55,6 +65,7 @@ async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
         (None, Some(folder)) => databases(folder)?,
         (None, None) => Vec::new(),
     };
+    let mut files = Vec::new();
     for (number, source) in (1..).zip(&sources) {
         let copied = match schema_sql::backup(source, &args.to).await {
             Err(error) if is_last_optional && number == sources.len() => {
@@ -65,9 +76,12 @@ async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
                 .with_context(|| format!("cannot write the backup to {}", args.to.display()))?,
         };
         for file in copied {
-            println!("{}  {} bytes", file.path.display(), file.bytes);
+            let path = file.path.to_string_lossy();
+            output.line(&format!("{path}  {} bytes", file.bytes));
+            files.push(json!({ "file": path, "bytes": file.bytes }));
         }
     }
+    output.document(&files.into());
     Ok(ExitCode::SUCCESS)
 }
 

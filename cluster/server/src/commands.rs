@@ -20,6 +20,7 @@ use futures::future::LocalBoxFuture;
 use namespaces::clusters::key::{self, KeyStep};
 use proto_ids::Timestamp;
 use schema_store::Store;
+use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
@@ -29,11 +30,11 @@ use crate::{
     dynamic,
     from_env::{self, AutoSetup},
     node::own_cluster,
-    otlp, statsd, tls,
+    otlp,
+    output::Output,
+    statsd, stopped, tls,
 };
 
-/// A process that was seen within this may still run.
-const MEMBERS_LATELY: Duration = Duration::from_secs(60);
 /// The time for the last spans and metrics after the node has stopped.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
 
@@ -196,10 +197,18 @@ async fn check(source: &Path, config: &NodeConfig) -> anyhow::Result<ExitCode> {
 ///
 /// Boxed: the code of an `async fn` is generated where it is awaited, here once more for the binary.
 pub fn schema(command: SchemaCommand) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
-    Box::pin(run_schema(command))
+    schema_with(command, Output::Text)
 }
 
-async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
+/// Like [`schema`], in the given format.
+pub fn schema_with(
+    command: SchemaCommand,
+    output: Output,
+) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+    Box::pin(run_schema(command, output))
+}
+
+async fn run_schema(command: SchemaCommand, output: Output) -> anyhow::Result<ExitCode> {
     let (SchemaCommand::Setup(args)
     | SchemaCommand::Upgrade(args)
     | SchemaCommand::Status(args)
@@ -208,38 +217,35 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
     | SchemaCommand::ChangeKey(AuditedArgs { database: args, .. })) = &command;
     let config = config::load(&args.config)?;
     match command {
-        SchemaCommand::Setup(_) => of_each(&config, SchemaAction::Setup)
+        SchemaCommand::Setup(_) => of_each(&config, SchemaAction::Setup, output)
             .await
             .context("cannot set up the schema"),
         SchemaCommand::Upgrade(_) => {
             crate::schema_guard::check_running_hosts(&config).await?;
-            let upgraded = of_each(&config, SchemaAction::Upgrade).await;
+            let upgraded = of_each(&config, SchemaAction::Upgrade, output).await;
             upgraded.context("cannot upgrade the schema")
         }
-        SchemaCommand::Status(_) => of_each(&config, SchemaAction::Status)
+        SchemaCommand::Status(_) => of_each(&config, SchemaAction::Status, output)
             .await
             .context("cannot read the schema status"),
         SchemaCommand::Adopt(args) => {
             let store = open_alone(&config).await?;
-            audited(&config, &store, args, "AdoptDatabase", adopt).await
+            let act = adopt(&config, &store, output);
+            audited(&config, &store, args, "AdoptDatabase", act).await
         }
         SchemaCommand::Restored(args) => {
             let store = open_alone(&config).await?;
-            audited(&config, &store, args, "RestoreDatabase", restored).await
+            let act = restored(&config, &store, output);
+            audited(&config, &store, args, "RestoreDatabase", act).await
         }
         SchemaCommand::ChangeKey(args) => {
             anyhow::ensure!(
                 !config.membership.alone,
                 "the cluster runs as a single process, so it has no gossip key to change"
             );
-            audited(
-                &config,
-                &open(&config).await?,
-                args,
-                "ChangeGossipKey",
-                change_key,
-            )
-            .await
+            let store = open(&config).await?;
+            let act = change_key(&config, &store, output);
+            audited(&config, &store, args, "ChangeGossipKey", act).await
         }
     }
 }
@@ -250,7 +256,7 @@ async fn audited(
     store: &Store,
     args: AuditedArgs,
     what: &str,
-    act: impl AsyncFnOnce(&NodeConfig, &Store) -> anyhow::Result<ExitCode>,
+    act: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> anyhow::Result<ExitCode> {
     let cluster = &config.cluster.name;
     let log = AuditLog::new(
@@ -273,50 +279,70 @@ async fn audited(
         .begin(&actor, action)
         .await
         .context("cannot write to the audit log")?;
-    let done = act(config, store).await;
+    let done = act.await;
     let failed = done.as_ref().err().map(|error| format!("{error:#}"));
     log.end(begun, failed.as_deref(), String::new()).await;
     done
 }
 
 /// Applies the action to each datastore, and prints its schema version.
-async fn of_each(config: &NodeConfig, action: SchemaAction) -> anyhow::Result<ExitCode> {
+async fn of_each(
+    config: &NodeConfig,
+    action: SchemaAction,
+    output: Output,
+) -> anyhow::Result<ExitCode> {
+    let mut databases = Vec::new();
     let skipped = datastore::schema(config, action, |status| {
-        println!(
+        output.line(&format!(
             "{}: version {} of {}",
             status.database, status.version, status.latest
-        );
+        ));
+        databases.push(json!({
+            "database": status.database,
+            "version": status.version,
+            "latest": status.latest,
+        }));
     })
     .await?;
+    output.document(&databases.into());
     if let Some(error) = skipped {
         datastore::warn_of_skipped_secondary(&error.into());
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn restored(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
+async fn restored(config: &NodeConfig, store: &Store, output: Output) -> anyhow::Result<ExitCode> {
     let done =
         namespaces::clusters::restored::settle(&own_cluster(config), store, &Random::system())
             .await
             .context("cannot mark the database as restored")?;
-    println!(
+    output.line(&format!(
         "cluster {} now has ID {}",
         config.cluster.name, done.cluster_id
-    );
-    datastore::visibility::clear_separate(config, store).await;
+    ));
+    datastore::visibility::clear_separate(config, store, output).await;
+    output.document(&json!({
+        "cluster": config.cluster.name,
+        "cluster_id": done.cluster_id,
+        "paused_namespaces": Vec::from_iter(done.held.iter().map(ToString::to_string)),
+    }));
     for namespace in done.held {
-        println!(
+        output.line(&format!(
             "writes to namespace {} are paused until a failover: run `meridian \
              namespace failover {} --to CLUSTER` with --address set to \
              another cluster of the namespace",
             escape(namespace.as_ref()),
             shell_option("--namespace", namespace.as_ref())
-        );
+        ));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn change_key(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
+async fn change_key(
+    config: &NodeConfig,
+    store: &Store,
+    output: Output,
+) -> anyhow::Result<ExitCode> {
     let known_within = key::known_within(&dynamic::settings(config.dynamic.as_ref())?);
     let own = own_cluster(config);
     loop {
@@ -326,11 +352,14 @@ async fn change_key(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCo
                 KeyStep::Announced => "the new key is accepted; the old key is still in use",
                 KeyStep::Replaced => "the new key is in use; the old key is still accepted",
                 KeyStep::Done => {
-                    println!("key rotation complete: the old key is no longer accepted");
+                    output.line("key rotation complete: the old key is no longer accepted");
+                    output.document(&json!({ "cluster": config.cluster.name }));
                     return Ok(ExitCode::SUCCESS);
                 }
             };
-        println!("{said}; waiting {known_within:?} for every process to load the change");
+        output.line(&format!(
+            "{said}; waiting {known_within:?} for every process to load the change"
+        ));
         tokio::time::sleep(known_within).await;
     }
 }
@@ -344,33 +373,25 @@ async fn open(config: &NodeConfig) -> anyhow::Result<Store> {
 /// The store, which no process of the cluster uses.
 async fn open_alone(config: &NodeConfig) -> anyhow::Result<Store> {
     let store = open(config).await?;
-    let now = SystemClock::shared().now_nanos();
-    let lately = Timestamp::from_nanos(now).minus(MEMBERS_LATELY);
-    let living = store
-        .cluster
-        .member_list(lately)
-        .await
-        .context("cannot read the cluster membership")?;
-    anyhow::ensure!(
-        living.is_empty(),
-        "the cluster was running within the last minute (processes: {}): stop them all, wait a \
-         minute, then retry",
-        living.len()
-    );
+    let now = Timestamp::from_nanos(SystemClock::shared().now_nanos());
+    stopped::confirm(store.cluster.as_ref(), now).await?;
     Ok(store)
 }
 
-async fn adopt(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
+async fn adopt(config: &NodeConfig, store: &Store, output: Output) -> anyhow::Result<ExitCode> {
     let done = namespaces::clusters::adopt::adopt(&own_cluster(config), store, &Random::system())
         .await
         .context("cannot assign the database to the cluster")?;
-    match done.is_empty() {
-        true => println!(
-            "the database already belongs to cluster {}",
-            config.cluster.name
-        ),
-        false => done.iter().for_each(|line| println!("{}", escape(line))),
+    let cluster = &config.cluster.name;
+    if done.is_empty() {
+        output.line(&format!(
+            "the database already belongs to cluster {cluster}"
+        ));
     }
+    for change in &done {
+        output.line(&escape(change));
+    }
+    output.document(&json!({ "cluster": cluster, "changes": done }));
     Ok(ExitCode::SUCCESS)
 }
 

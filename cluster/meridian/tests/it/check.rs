@@ -2,7 +2,7 @@
 
 use crate::process::run;
 
-const GOOD: &str = r#"
+pub const GOOD: &str = r#"
 persistence:
   numHistoryShards: 8
   defaultStore: default

@@ -78,3 +78,39 @@ async fn a_reader_that_has_enough_is_no_failure() {
     assert_eq!(String::from_utf8_lossy(&ended.stderr), "");
     assert_eq!(ended.status.code(), Some(141));
 }
+
+#[tokio::test]
+async fn a_nested_command_is_suggested_with_its_group() {
+    for (typed, meant) in [
+        ("switchover", "namespace switchover"),
+        ("evacuate", "cluster evacuate"),
+    ] {
+        let (good, _, errors) = run(&[typed, "--to", "east"]).await;
+        assert!(!good && errors.contains(meant), "{errors}");
+        assert!(!errors.contains("'failover'"), "{errors}");
+    }
+}
+
+#[tokio::test]
+async fn commands_without_a_server_print_one_json_document() {
+    let dir = tempfile::tempdir().expect("folder");
+    std::fs::write(dir.path().join("west.yaml"), crate::check::GOOD).expect("write");
+    for (line, field) in [
+        ("drill list", "/0/name"),
+        ("drill check live-failover", "/0/steps"),
+        ("certs issue --clusters west", "/0/certificate"),
+        ("certs revoke --cluster west", "/revocation_list"),
+        ("schema setup -c west.yaml", "/0/version"),
+        ("schema upgrade -c west.yaml", "/0/version"),
+        ("schema status -c west.yaml", "/0/latest"),
+        ("schema adopt -c west.yaml", "/changes"),
+        ("schema restored -c west.yaml", "/cluster_id"),
+        ("backup -c west.yaml --to copy", "/0/bytes"),
+    ] {
+        let words = Vec::from_iter(line.split(' ').chain(["-o", "json"]));
+        let (good, output, errors) = run_in(dir.path(), &words).await;
+        assert!(good, "{line}: {errors}");
+        let document: serde_json::Value = serde_json::from_str(&output).expect(line);
+        assert!(document.pointer(field).is_some(), "{line}: {output}");
+    }
+}

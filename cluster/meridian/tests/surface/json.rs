@@ -27,6 +27,8 @@ const DOCUMENTS: &[Document] = &[
     ("auto status",               "$",            "Report",   "cluster/cli/src/automatic.rs"),
     ("bench",                     "$.sections[]", "Section",  "scenarios/load/src/bench/report.rs"),
     ("bench-failover",            "$",            "FailoverBench", "scenarios/load/src/bench/failover/results.rs"),
+    ("certs issue",               "$[]",          "IssuedFiles", "cluster/cli/src/certificates.rs"),
+    ("certs revoke",              "$",            "Revocation", "cluster/cli/src/certificates.rs"),
     ("cluster describe",          "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
     ("cluster evacuate",          "$",            "Evacuation", "cluster/cli/src/clusters/evacuate.rs"),
     ("cluster list",              "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),

@@ -72,6 +72,8 @@ fn offline_commands(program: &Program, folder: &std::path::Path, seen: &mut Obse
         ("namespace list", closed.as_str(), "server unreachable"),
         ("server", "-c west.yaml --check", "valid configuration"),
         ("server", "-c bad --check", "invalid configuration"),
+        ("schema status", "-c west.yaml -o json", "success"),
+        ("backup", "-c west.yaml --to backup -o json", "success"),
         ("drill check", "bad", "invalid file"),
         ("drill run", "bad", "invalid file"),
     ] {

@@ -57,7 +57,11 @@ pub(crate) async fn open(
 /// the runs. After a restore, their rows can have higher versions than any new write.
 ///
 /// A failure is only a warning, because workflows must not depend on visibility.
-pub(crate) async fn clear_separate(config: &NodeConfig, main: &Store) {
+pub(crate) async fn clear_separate(
+    config: &NodeConfig,
+    main: &Store,
+    output: crate::output::Output,
+) {
     let stores = Vec::from_iter(
         config
             .secondary_visibility
@@ -74,10 +78,10 @@ pub(crate) async fn clear_separate(config: &NodeConfig, main: &Store) {
             owned.visibility_clear().await.map(|()| opened.name)
         };
         match cleared.await {
-            Ok(name) => println!(
+            Ok(name) => output.line(&format!(
                 "emptied the visibility store {}; the history hosts will fill it from the runs",
                 escape(&name)
-            ),
+            )),
             Err(error) => eprintln!(
                 "warning: cannot empty a visibility store, so lists may show lost states: {}. \
                  Run this command again before you start the cluster, or delete the store later",
