@@ -32,8 +32,14 @@ use crate::{
 pub(crate) mod metrics;
 pub(crate) mod survey;
 
-/// For callers that wait as long as each call's own timeout allows.
-pub(crate) const PATIENT: Duration = Duration::from_secs(3_600);
+/// How long an assessment waits for each cluster.
+#[derive(Clone, Copy)]
+pub(crate) enum TimeLimit {
+    /// Only the timeouts of the individual calls apply.
+    PerCall,
+    /// A cluster that takes longer in total counts as not responding.
+    Total(Duration),
+}
 
 /// The verdicts, and what the clusters have reported about themselves.
 pub(crate) struct Assessment {
@@ -61,12 +67,11 @@ struct Surveyed {
     call: (i64, i64),
 }
 
-/// Judges `only`, or else every namespace that this cluster has. A cluster that takes longer than
-/// `limit` counts as not responding.
+/// Judges `only`, or else every namespace that this cluster has.
 pub(crate) async fn assess(
     deps: &FailoverDeps,
     only: Option<Arc<Namespace>>,
-    limit: Duration,
+    limit: TimeLimit,
 ) -> Assessment {
     let here = deps.cluster().clusters.current_name();
     let id = only.as_ref().map(|n| n.id.to_string()).unwrap_or_default();
@@ -127,10 +132,14 @@ async fn call(
     deps: &FailoverDeps,
     cluster: &ClusterName,
     namespace_id: &str,
-    limit: Duration,
+    limit: TimeLimit,
 ) -> Surveyed {
-    let deadline = Instant::now() + limit;
-    let probe = peer::within(limit, cluster, deps.cluster().monitor.reach(cluster)).await;
+    let began = Instant::now();
+    let reach = deps.cluster().monitor.reach(cluster);
+    let probe = match limit {
+        TimeLimit::PerCall => reach.await,
+        TimeLimit::Total(limit) => peer::within(limit, cluster, reach).await,
+    };
     let before = deps.now().millis();
     let survey = async {
         let release = &probe.as_ref().map_err(Status::clone)?.release;
@@ -153,12 +162,12 @@ async fn call(
         let response = peer::within(CALL_TIMEOUT, cluster, client.survey_cluster(request)).await?;
         Ok(response.into_inner())
     };
-    let survey = timeout_at(deadline, survey).await.unwrap_or_else(|_| {
-        Err(Status::unavailable(format!(
-            "cluster {cluster} did not finish its checks within {} s; it or its database is slow",
-            limit.as_secs_f64()
-        )))
-    });
+    let survey = match limit {
+        TimeLimit::PerCall => survey.await,
+        TimeLimit::Total(limit) => timeout_at(began + limit, survey)
+            .await
+            .unwrap_or_else(|_| Err(too_slow(cluster, limit))),
+    };
     let hosts = survey
         .iter()
         .flat_map(|survey| survey.hosts.clone())
@@ -174,6 +183,13 @@ async fn call(
         hosts,
         call: (before, deps.now().millis()),
     }
+}
+
+fn too_slow(cluster: &ClusterName, limit: Duration) -> Status {
+    Status::unavailable(format!(
+        "cluster {cluster} did not finish its checks within {} s; it or its database is slow",
+        limit.as_secs_f64()
+    ))
 }
 
 impl Surveyed {

@@ -161,7 +161,7 @@ impl FailoverService for Failovers {
             .await?;
         let automatic = self.0.automatic();
         let (assessment, warnings) = tokio::join!(
-            readiness::assess(&self.0, only.clone(), readiness::PATIENT),
+            readiness::assess(&self.0, only.clone(), readiness::TimeLimit::PerCall),
             Warnings::read(&automatic, only)
         );
         let mut namespaces = assessment.into_verdicts();

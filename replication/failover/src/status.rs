@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{StreamExt, stream};
 use namespaces::{Namespace, Setting};
 use proto_failover::meridian::failover::v1::{
-    ClusterStatus, GetStatusResponse, Operation, Problem, ProblemKind, ServingState, WitnessStatus,
+    ClusterStatus, GetStatusResponse, Operation, Problem, ProblemKind, ServingState,
 };
 use proto_ids::ClusterName;
 use tokio::time::sleep;
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use crate::{
     automatic,
     context::FailoverDeps,
-    readiness::{self, survey},
+    readiness::{self, TimeLimit, survey},
 };
 
 pub(crate) mod problems;
@@ -51,13 +51,18 @@ pub(crate) async fn report(
         {
             return None;
         }
-        Some(automatic::status::report(&deps.automatic(), only.clone(), limit).await)
+        Some(automatic::status::report_with_witness(&deps.automatic(), only.clone(), limit).await)
     };
     let (assessment, automatic, last) = tokio::join!(
-        Box::pin(readiness::assess(deps, only.clone(), limit)),
+        Box::pin(readiness::assess(
+            deps,
+            only.clone(),
+            TimeLimit::Total(limit)
+        )),
         Box::pin(automatic),
         last_operation(deps, &global, limit)
     );
+    let (automatic, witness) = automatic.unzip();
     let states = automatic.iter().flat_map(|report| &report.namespaces);
     let states = BTreeMap::from_iter(states.map(|state| (state.namespace.as_str(), state)));
     let namespaces = assessment.namespaces.into_iter().map(|judged| {
@@ -74,14 +79,16 @@ pub(crate) async fn report(
         .iter()
         .flat_map(|cluster| problems_of(deps, cluster))
         .chain(links)
+        .chain(
+            witness
+                .iter()
+                .filter_map(|observed| observed.database_problem.clone()),
+        )
         .collect();
     GetStatusResponse {
         cluster: deps.cluster().clusters.current_name().to_string(),
         namespaces: namespaces.collect(),
-        witness: automatic.map(|report| WitnessStatus {
-            address: report.witness_address,
-            error: report.witness_error,
-        }),
+        witness: witness.map(|observed| observed.status),
         problems,
         clusters,
         last_operation: last.operation,

@@ -10,7 +10,8 @@ use std::{
 use futures::future::join_all;
 use namespaces::{Namespace, Setting, SyncPhase};
 use proto_failover::meridian::failover::v1::{
-    AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse, Problem, ServingReport,
+    AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse, Problem, ProblemKind,
+    ServingReport, WitnessStatus,
 };
 use proto_ids::{
     ClusterName, NamespaceId,
@@ -18,7 +19,7 @@ use proto_ids::{
 };
 use proto_messages::time;
 use replication_witness_rules::{Obstacle, PeerCondition, armed_register};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{
     deps::AutomaticDeps,
@@ -40,6 +41,12 @@ pub(super) struct Assessment {
     verdicts: BTreeMap<ClusterName, Verdicts>,
 }
 
+/// The two causes of a report's `witness_error`, separately.
+pub(crate) struct WitnessObservation {
+    pub status: WitnessStatus,
+    pub database_problem: Option<Problem>,
+}
+
 /// Reports on `only`, or else on every namespace that has automatic failover. Waits up to `limit` for
 /// the witness and the standbys.
 pub(crate) async fn report(
@@ -49,6 +56,53 @@ pub(crate) async fn report(
 ) -> GetAutomaticFailoverResponse {
     let id = only.as_ref().map(|namespace| &namespace.id);
     let assessment = Box::pin(Assessment::take(deps, id, limit)).await;
+    response(deps, only, &assessment)
+}
+
+/// Like [`report`], but observes the witness also while this cluster's database fails.
+pub(crate) async fn report_with_witness(
+    deps: &AutomaticDeps,
+    only: Option<Arc<Namespace>>,
+    limit: Duration,
+) -> (GetAutomaticFailoverResponse, WitnessObservation) {
+    let id = only.as_ref().map(|namespace| &namespace.id);
+    // A reading begins with the database, which can use up the limit. So the ping cannot follow it.
+    let (assessment, ping) = tokio::join!(
+        Box::pin(Assessment::take(deps, id, limit)),
+        timeout(limit, deps.witness.ping())
+    );
+    let report = response(deps, only, &assessment);
+    let mut status = WitnessStatus {
+        address: report.witness_address.clone(),
+        error: report.witness_error.clone(),
+    };
+    let mut database_problem = None;
+    if let Err(cause @ (ReadingError::Database(_) | ReadingError::TimedOut)) = &assessment.reading {
+        database_problem = Some(Problem {
+            kind: ProblemKind::Service.into(),
+            cluster: report.cluster.clone(),
+            detail: format!("in {}, {cause}", report.cluster),
+        });
+        status.error = match ping {
+            Ok(Ok(_)) => String::new(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("the witness at {} does not respond", status.address),
+        };
+    }
+    (
+        report,
+        WitnessObservation {
+            status,
+            database_problem,
+        },
+    )
+}
+
+fn response(
+    deps: &AutomaticDeps,
+    only: Option<Arc<Namespace>>,
+    assessment: &Assessment,
+) -> GetAutomaticFailoverResponse {
     let mut namespaces = Vec::from_iter(only);
     if namespaces.is_empty() {
         namespaces = deps.registry.all();

@@ -96,7 +96,7 @@ impl Job for ReadinessMetrics {
         let all = if self.clusters.remotes().is_empty() {
             Vec::new()
         } else {
-            super::assess(&self.service, None, super::PATIENT)
+            super::assess(&self.service, None, super::TimeLimit::PerCall)
                 .await
                 .into_verdicts()
         };
