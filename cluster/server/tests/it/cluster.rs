@@ -105,6 +105,17 @@ pub async fn start_with_worker_on(name: &'static str, store: Store) -> Cluster {
     serve(name, store, configuration(name), roles).await
 }
 
+/// The same with a changed configuration.
+pub async fn start_configured_on(
+    name: &'static str,
+    store: Store,
+    change: impl FnOnce(&mut NodeConfig),
+) -> Cluster {
+    let mut config = configuration(name);
+    change(&mut config);
+    serve(name, store, config, Role::ALL).await
+}
+
 /// A cluster that replicates, but cannot dispatch tasks.
 pub async fn start_without_matching(name: &'static str) -> Cluster {
     let roles = [Role::Frontend, Role::History, Role::Worker];

@@ -71,6 +71,13 @@ async fn outcomes(cluster: &Cluster, token: &str) -> Vec<Outcome> {
         .collect()
 }
 
+/// Returns the HTML of a page.
+pub async fn page(cluster: &Cluster, path: &str) -> String {
+    send(cluster, &format!("GET /console/{path}"), "", "")
+        .await
+        .body
+}
+
 #[tokio::test]
 async fn pages_escape_user_text_and_forbid_inline_code() {
     let (west, east) = pair(|_| {}).await;

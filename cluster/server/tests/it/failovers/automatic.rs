@@ -19,13 +19,15 @@ use schema_store::{
 };
 
 use super::{clients::receive, *};
-use crate::cluster::stop;
+use crate::cluster::{start_configured_on, stop};
 
+mod reports;
 mod status;
 
 struct Sites {
     west: Cluster,
     east: Cluster,
+    east_database: Arc<Unreadable>,
     witness: Tasks,
     webhook: Box<dyn Listening>,
     _folder: tempfile::TempDir,
@@ -38,6 +40,19 @@ struct Full(AtomicBool);
 impl Observer for Full {
     fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
         let is_refused = operation == "SetRecord" && self.0.load(Ordering::Relaxed);
+        is_refused.then(|| async { Fate::Refused }.boxed())
+    }
+
+    fn called(&self, _: Part, _: &'static str, _: Duration, _: Option<Failure>) {}
+}
+
+/// Refuses to read records while it is set.
+#[derive(Default)]
+struct Unreadable(AtomicBool);
+
+impl Observer for Unreadable {
+    fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
+        let is_refused = operation == "GetRecord" && self.0.load(Ordering::Relaxed);
         is_refused.then(|| async { Fate::Refused }.boxed())
     }
 
@@ -80,7 +95,9 @@ async fn armed_with(witness: Tasks, address: &str, options: &str) -> Sites {
         config.metrics = Some(([127, 0, 0, 1], 0).into());
     })
     .await;
-    let east = start_with_worker("east", |c| c.dynamic = dynamic.clone()).await;
+    let east_database = Arc::new(Unreadable::default());
+    let store = observed(MemoryStore::new().store(), east_database.clone());
+    let east = start_configured_on("east", store, |c| c.dynamic = dynamic.clone()).await;
     west.connect(&east).await;
     east.connect(&west).await;
     register(&west, "orders", &["west", "east"]).await;
@@ -95,6 +112,7 @@ async fn armed_with(witness: Tasks, address: &str, options: &str) -> Sites {
     Sites {
         west,
         east,
+        east_database,
         witness,
         webhook,
         _folder: folder,
@@ -199,7 +217,7 @@ async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
         witness: _witness,
         ..
     } = armed("").await;
-    expect(&west, 0, "namespace switchover --to east").await;
+    expect(&west, 0, "namespace switchover --to east --wait 0s").await;
     assert_eq!(state(&east).await, "armed");
     assert!(
         refusal(&west, "auto disable")
@@ -221,7 +239,7 @@ async fn an_armed_namespace_is_ready_before_the_verification_has_followed_a_move
         cli(&sites.west, "verify").await.0 == 0
     })
     .await;
-    expect(&sites.west, 0, "namespace switchover --to east").await;
+    expect(&sites.west, 0, "namespace switchover --to east --wait 0s").await;
     assert_eq!(state(&sites.east).await, "armed");
     expect(&sites.east, 0, "readiness").await;
     stop([sites.west, sites.east]).await;
