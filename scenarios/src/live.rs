@@ -1,9 +1,11 @@
 //! Live drills: the usual runner, on a canary namespace in two of the user's own clusters.
 //!
-//! Once the canary may exist, every path leads through its removal, including errors and signals.
+//! Once the canary may exist, every path leads through its removal, including errors, signals
+//! and harm to other namespaces.
 
 mod canary;
 mod dead_letters;
+mod harm;
 mod interrupts;
 mod pair;
 mod plan;
@@ -23,6 +25,7 @@ use crate::{
     world::{Machine, World},
 };
 use canary::Canary;
+use harm::HarmWatch;
 use interrupts::Interrupts;
 use pair::Pair;
 pub(crate) use plan::LivePlan;
@@ -123,18 +126,18 @@ impl LiveArgs {
         let outcome = async {
             progress.say("reading the readiness of your namespaces");
             namespaces = Some(interrupts.or(readiness::read(&canary.sides)).await?);
+            let watch = interrupts.or(HarmWatch::begin(&canary.sides[0])).await?;
             progress.say(&format!("creating namespace {}", canary.name));
             // Not interrupted, so that the removal cannot overtake the registration.
             canary.register(drill.world.retention).await?;
             interrupts.or(canary.wait_until_replicated()).await?;
             timeline.mark(Kind::Note, None, "the canary namespace is ready");
             let mut world = World::of_live(machine, canary.sides.clone());
-            interrupts
-                .or(runner::conduct(&mut world, &drill, &recording, options))
-                .await
+            let run = runner::conduct(&mut world, &drill, &recording, options);
+            interrupts.or(watch.guard(&recording.oracle, run)).await
         };
         let mut report = outcome.await.unwrap_or_else(|error| {
-            progress.say(&format!("stopped: {error:#}"));
+            progress.say(&format!("the drill ends early: {error:#}"));
             Report::could_not_run(&drill, options.short, format!("{error:#}"))
         });
 

@@ -286,6 +286,8 @@ pub struct Oracle {
 
 struct Kept {
     calls: Vec<Call>,
+    /// The positions in `calls` for which [`is_shed`] held.
+    shed: Vec<usize>,
     file: Option<BufWriter<File>>,
 }
 
@@ -298,6 +300,7 @@ impl Oracle {
             clock,
             kept: Arc::new(Mutex::new(Kept {
                 calls: Vec::new(),
+                shed: Vec::new(),
                 file: Some(BufWriter::new(created)),
             })),
         })
@@ -332,6 +335,10 @@ impl Oracle {
                 kept.file = None;
             }
         }
+        if outcome.is_err_and(is_shed) {
+            let position = kept.calls.len();
+            kept.shed.push(position);
+        }
         kept.calls.push(call);
     }
 
@@ -356,12 +363,30 @@ impl Oracle {
         self.kept.lock().calls.clone()
     }
 
+    /// The calls that a server rejected because of a limit that all namespaces share.
+    pub(crate) fn shed_calls(&self) -> Vec<Call> {
+        let kept = self.kept.lock();
+        kept.shed.iter().map(|&at| kept.calls[at].clone()).collect()
+    }
+
     /// Writes out what is buffered.
     pub fn flush(&self) -> anyhow::Result<()> {
         if let Some(file) = &mut self.kept.lock().file {
             file.flush().context("cannot write the call log")?;
         }
         Ok(())
+    }
+}
+
+fn is_shed(status: &Status) -> bool {
+    let scope = status.metadata().get("x-resource-exhausted-scope");
+    match status.code() {
+        Code::ResourceExhausted => scope.is_some_and(|scope| scope == "System"),
+        // A host whose commits take too long returns no scope.
+        Code::Unavailable => status
+            .message()
+            .contains("the database is not accepting writes"),
+        _ => false,
     }
 }
 

@@ -116,7 +116,7 @@ pub(crate) struct Recording {
     pub(crate) dir: PathBuf,
     pub(crate) timeline: Timeline,
     pub(crate) progress: Progress,
-    oracle: Oracle,
+    pub(crate) oracle: Oracle,
 }
 
 impl Recording {

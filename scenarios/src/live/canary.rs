@@ -56,6 +56,15 @@ pub(super) fn message(status: Status) -> anyhow::Error {
     anyhow!("{}", status.message())
 }
 
+/// Makes a call of the cleanup. A cluster may still shed load after a drill was stopped for that.
+pub(super) async fn retry_if_shed<T, F>(call: impl FnMut() -> F) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    let is_shed = |status: &Status| status.code() == Code::ResourceExhausted;
+    retry::retry(&REMOVAL, is_shed, call).await
+}
+
 impl Canary {
     pub(super) fn new(drill: &Drill, pair: &Pair) -> Self {
         let name = name(drill, &format!("{:08x}", rand::random::<u32>()));
@@ -181,7 +190,11 @@ impl Canary {
     }
 
     async fn views(&self) -> Vec<Result<DescribeNamespaceResponse, Status>> {
-        join_all(self.sides.iter().map(|side| world::describe(&side.client))).await
+        let reads = self
+            .sides
+            .iter()
+            .map(|side| retry_if_shed(|| world::describe(&side.client)));
+        join_all(reads).await
     }
 
     /// Describes what is left after the removal failed, and how to remove it.

@@ -17,7 +17,7 @@ use proto_replication::temporal::server::api::{
 use scenarios_load::{client::CALL_TIMEOUT, connect::timed};
 use tonic::Status;
 
-use super::canary::message;
+use super::canary::{message, retry_if_shed};
 use crate::workload::Side;
 
 const PAGE_SIZE: i32 = 100;
@@ -43,12 +43,14 @@ pub(super) async fn purge(sides: &[Side], namespace_id: &str) -> anyhow::Result<
     let (mut purged, mut remaining) = (0, Vec::new());
     for queue in sides.iter().flat_map(|side| Queue::all(side, sides)) {
         let name = format!("`{}` in {}", queue.flags, queue.side.cluster);
-        let messages = queue.read().await.map_err(message);
+        let messages = retry_if_shed(|| queue.read()).await.map_err(message);
         let messages = messages.with_context(|| format!("cannot read the queue {name}"))?;
         let is_canary = |(_, id): &&(i64, String)| id == namespace_id;
         let head = Vec::from_iter(messages.iter().take_while(is_canary));
         if let Some((last_id, _)) = head.last() {
-            let outcome = queue.purge_through(*last_id).await.map_err(message);
+            let outcome = retry_if_shed(|| queue.purge_through(*last_id))
+                .await
+                .map_err(message);
             outcome.with_context(|| format!("cannot purge the queue {name}"))?;
         }
         purged += head.len();

@@ -128,7 +128,7 @@ fn without_replica(namespace: &str, cluster: &str) -> NamespaceVerdict {
     }
 }
 
-async fn list(side: &Side) -> anyhow::Result<Vec<DescribeNamespaceResponse>> {
+pub(super) async fn list(side: &Side) -> anyhow::Result<Vec<DescribeNamespaceResponse>> {
     let mut request = ListNamespacesRequest {
         page_size: PAGE_SIZE,
         ..Default::default()

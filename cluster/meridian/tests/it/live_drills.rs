@@ -1,6 +1,7 @@
 //! Live drills on two processes with mutual TLS and tokens, beside a namespace under load.
 
 mod dead_letters;
+mod harm;
 
 use std::{path::Path, process::Stdio, time::Duration};
 
@@ -77,7 +78,7 @@ global:
     jwtKeyProvider: {{ keySourceURIs: ['file://{dir}/keys.json'] }}
 services:
   frontend: {{ rpc: {{ grpcPort: {grpc}, membershipPort: {membership}, bindOnIP: 127.0.0.1 }} }}
-dynamicConfigClient: {{ filepath: settings.yaml }}
+dynamicConfigClient: {{ filepath: settings.yaml, pollInterval: 1s }}
 dcRedirectionPolicy: {{ policy: all-apis-forwarding }}
 clusterMetadata:
   enableGlobalNamespace: true
