@@ -155,15 +155,12 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
             by,
             output,
         } => {
-            let list = certs::revoke::revoke(&dir, &cluster);
-            let list =
-                list.with_context(|| format!("cannot revoke the certificate of {cluster}"))?;
+            let list = by.revoke(&dir, &cluster)?;
             let revocation = Revocation {
                 holder: cluster.clone(),
                 revocation_list: list.display().to_string(),
             };
             output.print(&revocation, |revocation| revocation.lines(&dir))?;
-            by.did(&dir, "RevokeCertificate", &cluster)?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -3,7 +3,7 @@
 use anyhow::Context;
 use clap::Args;
 use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
-use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile, Unreachable};
+use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile, TlsFiles, Unreachable};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_services::{
     Caller,
@@ -78,6 +78,19 @@ impl std::fmt::Display for UnreachableAtFlag {
 impl std::error::Error for UnreachableAtFlag {}
 
 impl ConnectArgs {
+    /// A connection that ignores the user's profiles and variables.
+    pub(crate) fn direct(address: &str, tls: &TlsFiles) -> Self {
+        Self {
+            address: Flag::given(address),
+            other_address: None,
+            other_profile: None,
+            address_flag: None,
+            reason: String::new(),
+            identity: String::new(),
+            client: tls.into(),
+        }
+    }
+
     /// Returns the address, and the options for it.
     fn resolve(&self) -> anyhow::Result<(String, Profile)> {
         let mut profile = self.profile()?;

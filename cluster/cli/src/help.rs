@@ -126,22 +126,53 @@ Example:
   meridian pair init --site west=10.0.1.10 --site east=10.0.2.10 --namespace orders
 
 Files:
-  NAME/          A cluster's configuration, certificate and start.sh; or its values and secrets
+  pair.toml      The description. Edit it, then run `meridian pair apply`
+  NAME/          A cluster's configuration, certificate, start.sh and unit; or its values and secrets
   temporal.toml  An administrator's profile for each cluster, with the key
   operator/      The same certificate as files, for a browser
   client/        A certificate that may only read and write the namespace
-  witness/       With --witness: its certificate and start.sh
+  witness/       With --witness: its certificate, start.sh and unit
   haproxy.cfg    With --balancer
-  ca/            The CAs. Keep them secret and off the servers
+  temporal/      With --from-temporal: Temporal's certificate and configuration keys
+  ca/            The CAs
+  state.json     What was last generated
 
-Certificates expire after a year. Renew them, then replace their copies, also in temporal.toml:
-  meridian certs issue --dir pair/ca/clusters --clusters west,east --renew
-  meridian certs issue --dir pair/ca/clients --clients client --renew
-
-To revoke a certificate, copy the new list over ca.crl (or clients.crl) of each cluster and the witness:
-  meridian certs revoke --dir pair/ca/clusters --cluster west
+Keep the whole directory secret, backed up and off the servers. Certificates expire after a year;
+`meridian pair rotate` renews them.
 
 Guide: docs/guides/connect-clusters.md";
+
+pub(crate) const PAIR_APPLY: &str = "\
+Examples:
+  meridian pair apply --dry-run
+  meridian pair apply --dir pair
+
+Exit codes:
+  0  Every host uses the current files, and each described namespace has its protection
+  1  The edit was refused, a request failed, or a namespace is not protected after --timeout
+  4  A request still finds a cluster unavailable after --timeout
+  5  You have steps to do, or a dry run has found a difference
+
+Guide: docs/guides/maintain-a-pair.md";
+
+pub(crate) const PAIR_ROTATE: &str = "\
+Examples (do the printed steps after each command):
+  # Renew all certificates
+  meridian pair rotate
+
+  # Replace the CAs and all certificates, in three phases
+  meridian pair rotate --ca
+  meridian pair rotate --clients-updated
+  meridian pair rotate --clients-updated
+
+  # Replace a key that was exposed
+  meridian pair rotate --revoke west
+
+Exit codes:
+  1  The command failed
+  5  You have steps to do. `meridian pair apply` exits with 0 once every host has its files
+
+Guide: docs/guides/maintain-a-pair.md";
 
 pub(crate) const PAIR_CONNECT: &str = "\
 Example:
@@ -298,6 +329,8 @@ mod tests {
             DLQ,
             MIGRATE,
             PAIR_INIT,
+            PAIR_APPLY,
+            PAIR_ROTATE,
             PAIR_CONNECT,
         ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));

@@ -207,7 +207,11 @@ fn read(path: &Path) -> anyhow::Result<Read> {
             path.display()
         )
     })?;
-    parse(&text).with_context(|| path.display().to_string())
+    let found = parse(&text).with_context(|| path.display().to_string())?;
+    Ok(Read {
+        digest: certs::digest(text.as_bytes()),
+        ..found
+    })
 }
 
 fn parse(text: &str) -> anyhow::Result<Read> {

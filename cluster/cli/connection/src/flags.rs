@@ -1,6 +1,6 @@
 //! The connection flags that every command with a server has.
 
-use std::{ffi::OsStr, fmt, ops::Deref};
+use std::{ffi::OsStr, fmt, ops::Deref, path::PathBuf};
 
 use clap::{
     Arg, Args, Command,
@@ -62,15 +62,45 @@ pub struct ClientFlags {
     pub(crate) tls_server_name: Option<Flag>,
 }
 
+/// The TLS options of a connection that no flag, variable or profile describes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The CAs that verify the server.
+    pub ca: Option<PathBuf>,
+    /// The client's certificate.
+    pub certificate: Option<PathBuf>,
+    /// The client's private key.
+    pub key: Option<PathBuf>,
+    /// The name expected in the server's certificate.
+    pub server_name: Option<String>,
+}
+
+impl From<&TlsFiles> for ClientFlags {
+    /// Without any option, the connection is plaintext.
+    fn from(files: &TlsFiles) -> Self {
+        let path = |path: &PathBuf| Flag::given(&path.display().to_string());
+        Self {
+            profile: None,
+            config_file: None,
+            disable_config_file: true,
+            disable_config_env: true,
+            api_key: None,
+            api_key_header: "authorization".to_owned(),
+            tls: None,
+            tls_ca_path: files.ca.as_ref().map(path),
+            tls_cert_path: files.certificate.as_ref().map(path),
+            tls_key_path: files.key.as_ref().map(path),
+            tls_server_name: files.server_name.as_deref().map(Flag::given),
+        }
+    }
+}
+
 impl ClientFlags {
     /// Returns flags that select another profile of the same file, with no overrides.
     #[must_use]
     pub fn only_profile(&self, name: &str) -> Self {
         Self {
-            profile: Some(Flag {
-                text: name.to_owned(),
-                is_explicit: true,
-            }),
+            profile: Some(Flag::given(name)),
             disable_config_env: true,
             api_key: None,
             tls: None,
@@ -98,6 +128,14 @@ pub struct Flag {
 pub struct FlagParser;
 
 impl Flag {
+    /// A value that counts as given on the command line.
+    pub fn given(text: &str) -> Self {
+        Self {
+            text: text.to_owned(),
+            is_explicit: true,
+        }
+    }
+
     /// Returns the value if it was on the command line.
     pub fn explicit(&self) -> Option<&str> {
         self.is_explicit.then_some(&self.text)

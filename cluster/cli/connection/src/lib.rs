@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 pub use connect::Connection;
 pub use environment::{Environment, isolate};
-pub use flags::{ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Flag};
+pub use flags::{ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Flag, TlsFiles};
 pub use profile::Profile;
 pub use reach::Unreachable;
 

@@ -6,25 +6,19 @@ use std::{net::SocketAddr, process::ExitCode, time::Duration};
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::temporal::{
-    api::{
-        operatorservice::v1::AddOrUpdateRemoteClusterRequest,
-        workflowservice::v1::RegisterNamespaceRequest,
-    },
-    server::api::persistence::v1::ClusterMetadata,
-};
-use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Status};
+use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
+use tonic::Code;
 
+use super::{
+    action::{Change, RETENTION_DAYS, is_current},
+    waiting::{Waiting, retry, status},
+};
 use crate::{
     ConnectArgs, GlobalArgs, clusters,
     connect::Server,
-    is_unreachable, namespaces, output,
+    namespaces,
     readiness::{self, Readiness},
 };
-
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The options of `meridian pair connect`.
 #[derive(Clone, Debug, Args)]
@@ -41,7 +35,7 @@ pub struct PairConnectArgs {
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
     pub namespace: Flag,
     /// Number of days that a new namespace retains closed workflows.
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = RETENTION_DAYS)]
     pub retention_days: u16,
     /// How long to wait for any one condition.
     #[arg(long, default_value = "2m", value_parser = proto_ids::duration_argument)]
@@ -113,32 +107,21 @@ impl Member {
     async fn add_peer(&self, peer: &Self) -> anyhow::Result<()> {
         let known = clusters::all(&self.server).await?;
         let stored = known.iter().find(|c| c.cluster_name == peer.name);
+        // The addresses may differ, because an operator may have registered that of a proxy.
         if stored.is_some_and(|stored| is_current(stored, &peer.record)) {
             tell!("{} is already registered in {}", peer.name, self.name);
             return Ok(());
         }
-        let request = AddOrUpdateRemoteClusterRequest {
-            frontend_address: peer.peer_address.clone(),
-            // A cluster that an operator has paused stays paused.
-            enable_remote_cluster_connection: stored.is_none_or(|c| c.is_connection_enabled),
-            enable_replication: stored.is_none_or(|c| c.is_replication_enabled),
-            ..Default::default()
-        };
-        let mut client = self.server.operator();
-        let added = client.add_or_update_remote_cluster(request).await;
-        let link = format!("{} to {} at {}", self.name, peer.name, peer.peer_address);
-        added.with_context(|| self.server.cannot(&format!("connect {link}")))?;
-        tell!("connected {link}");
+        let change = Change::connect(&peer.name, peer.peer_address.clone(), stored);
+        change.at(&self.name).run(&self.server).await?;
+        tell!(
+            "connected {} to {} at {}",
+            self.name,
+            peer.name,
+            peer.peer_address
+        );
         Ok(())
     }
-}
-
-/// The addresses may differ, because an operator may have registered that of a proxy.
-fn is_current(stored: &ClusterMetadata, actual: &ClusterMetadata) -> bool {
-    stored.cluster_id == actual.cluster_id
-        && stored.history_shard_count == actual.history_shard_count
-        && stored.initial_failover_version == actual.initial_failover_version
-        && stored.failover_version_increment == actual.failover_version_increment
 }
 
 /// Returns whether either cluster has the namespace. Fails if it is not replicated to both.
@@ -163,23 +146,12 @@ async fn is_registered(pair: [&Member; 2], namespace: &str) -> anyhow::Result<bo
 
 async fn register(pair: [&Member; 2], args: &PairConnectArgs) -> anyhow::Result<()> {
     let [first, _] = pair;
-    let request = RegisterNamespaceRequest {
+    let change = Change::Register {
         namespace: args.namespace.to_string(),
-        workflow_execution_retention_period: Some(prost_types::Duration {
-            seconds: i64::from(args.retention_days) * 86_400,
-            nanos: 0,
-        }),
-        is_global_namespace: true,
-        clusters: namespaces::named(pair.map(|member| member.name.clone()).into()),
-        active_cluster_name: first.name.clone(),
-        ..Default::default()
+        clusters: pair.map(|member| member.name.clone()).into(),
+        retention_days: args.retention_days,
     };
-    let action = format!("register namespace {}", args.namespace);
-    match first.server.workflow().register_namespace(request).await {
-        // The response to an earlier attempt was lost.
-        Err(status) if status.code() == Code::AlreadyExists => {}
-        result => drop(result.with_context(|| first.server.cannot(&action))?),
-    }
+    change.at(&first.name).run(&first.server).await?;
     tell!("registered {}, active in {}", args.namespace, first.name);
     Ok(())
 }
@@ -189,7 +161,7 @@ async fn wait_until_ready(
     pair: [&Member; 2],
     args: &PairConnectArgs,
 ) -> anyhow::Result<Vec<Readiness>> {
-    let (started, mut reported) = (Instant::now(), None);
+    let mut waiting = Waiting::start();
     let read = async |member: &Member| {
         let read = readiness::read(&member.server, args.namespace.to_string()).await;
         read.with_context(|| member.server.cannot("read the readiness"))
@@ -202,42 +174,9 @@ async fn wait_until_ready(
         let Some(unready) = verdicts.iter().find(|one| !one.is_ready) else {
             return Ok(verdicts);
         };
-        if started.elapsed() >= args.timeout {
+        if waiting.has_lasted(args.timeout) {
             return Ok(verdicts);
         }
-        if reported.replace(unready.wire_state) != Some(unready.wire_state) {
-            tell!("waiting: {}", unready.reason().unwrap_or_default());
-        }
-        sleep(POLL_INTERVAL).await;
+        waiting.pause(unready.reason()).await;
     }
-}
-
-/// Repeats a step while a cluster is starting, or has not yet loaded an earlier step's change.
-async fn retry<T>(limit: Duration, step: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let (started, mut reported) = (Instant::now(), String::new());
-    loop {
-        let result = timeout(ATTEMPT_TIMEOUT, step()).await;
-        let silent = |_| Err(Status::unavailable("a cluster did not respond in time").into());
-        let error = match result.unwrap_or_else(silent) {
-            Err(error) if is_temporary(&error) && started.elapsed() < limit => error,
-            result => return result,
-        };
-        let text = output::explain(&error);
-        if text != reported {
-            tell!("waiting: {text}");
-            reported = text;
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-fn is_temporary(error: &anyhow::Error) -> bool {
-    is_unreachable(error)
-        || status(error).is_some_and(|status| {
-            status.code() == Code::NotFound || status.message().starts_with("Invalid cluster name")
-        })
-}
-
-fn status(error: &anyhow::Error) -> Option<&Status> {
-    error.chain().find_map(|cause| cause.downcast_ref())
 }

@@ -1,311 +1,236 @@
-//! Issues a pair's certificates and fills in its templates.
-//!
-//! Clients have their own CA, so that an application team can hold it, or a company's CA can replace
-//! it, without becoming an operator or a cluster. Each site's directory has no key but its own.
+//! Decides which files a pair has, and generates them in memory. No site gets another site's key.
 
-use std::{fs, io::Write, os::unix::fs::OpenOptionsExt, path::Path};
+use std::collections::BTreeMap;
 
-use anyhow::Context;
-use rustls::pki_types::{CertificateDer, pem::PemObject};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::layout::{Layout, Site};
-use crate::certificates::{OPERATOR, Operator};
+use super::{
+    authorities::{Authorities, CLIENT, CLIENTS, CLUSTERS, Credentials, Holder, Trust, WITNESS},
+    description::{Description, Site, Temporal},
+    disk,
+    render::{self, SETTINGS_HEADER, Values},
+};
+use crate::certificates::OPERATOR;
 
 const SERVER: &str = include_str!("templates/meridian.yaml");
 const VALUES: &str = include_str!("templates/values.yaml");
 const AUTHORIZATION: &str = include_str!("templates/authorization.yaml");
 const PROFILE: &str = include_str!("templates/profile.toml");
-const HAPROXY: &str = include_str!("../../../../deploy/haproxy/haproxy.cfg");
+const TEMPORAL_KEYS: &str = include_str!("templates/temporal.yaml");
 
-const CLUSTER_CA: &str = "ca/clusters";
-const CLIENT_CA: &str = "ca/clients";
+pub(super) const PROFILES: &str = "temporal.toml";
+pub(super) const BALANCER: &str = "haproxy.cfg";
+/// The folder and the profile of the Temporal cluster.
+pub(super) const TEMPORAL: &str = "temporal";
 
-const SETTINGS: &str = "# Live settings. See docs/reference/settings.md.\n";
-const SCRIPT: &str = "#!/bin/sh\nset -eu\ncd \"$(dirname \"$0\")\"\n";
-const CREATE_SCHEMA: &str = "\
-# Only the first start creates the schema, so that a lost database is reported.
-if [ ! -e schema-created ]; then
-  meridian schema upgrade --config meridian.yaml
-  touch schema-created
-fi
-";
-const START_SERVER: &str = "exec meridian server --config meridian.yaml\n";
-const START_WITNESS: &str = "exec meridian witness --listen 0.0.0.0:7230 --data witness.db \\
-  --tls-cert witness.pem --tls-key witness.key --tls-client-ca ca.pem --tls-crl ca.crl \\
-  --allow";
+/// Texts by their paths within the pair's directory.
+pub(super) type Files = BTreeMap<String, String>;
 
-/// A certificate with its key and its CA's certificate, in PEM.
-struct Credentials {
-    ca: String,
-    certificate: String,
-    key: String,
+struct Generator<'a> {
+    description: &'a Description,
+    authorities: &'a Authorities,
+    clusters: Trust,
+    clients: Trust,
+    files: Files,
 }
 
-/// One of the pair's two CAs. Its certificate and its revocation list are in PEM.
-struct Authority {
-    subject: String,
-    certificate: String,
-    revoked: String,
-}
-
-/// Whom the clusters accept.
-struct Trust {
-    clusters: Authority,
-    clients: Authority,
-}
-
-struct Writer<'a> {
-    dir: &'a Path,
-    layout: &'a Layout,
-    written: Vec<String>,
-}
-
-/// Fills an empty directory. Returns the relative paths of the files, except those of the CAs.
-pub(super) fn write(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> {
-    let mut writer = Writer {
-        dir,
-        layout,
-        written: Vec::new(),
+/// Issues the missing certificates. A second call returns the same files.
+pub(super) fn generate(
+    description: &Description,
+    authorities: &Authorities,
+) -> anyhow::Result<Files> {
+    let operator = authorities.credentials(&Holder::operator())?;
+    let client = authorities.credentials(&Holder::client())?;
+    let mut generator = Generator {
+        description,
+        authorities,
+        clusters: authorities.trust(CLUSTERS)?,
+        clients: authorities.trust(CLIENTS)?,
+        files: Files::new(),
     };
-    let operator = writer.issue(CLUSTER_CA, OPERATOR, &[])?;
-    writer.credentials(OPERATOR, &operator)?;
-    let client = writer.issue_leaf(CLIENT_CA, "client", &certs::Leaf::client("client"))?;
-    let trust = Trust {
-        clusters: writer.authority(CLUSTER_CA, &operator)?,
-        clients: writer.authority(CLIENT_CA, &client)?,
-    };
-    // A client needs the CA that verifies the servers, not its own.
-    let client = Credentials {
-        ca: operator.ca.clone(),
-        ..client
-    };
-    writer.credentials("client", &client)?;
-    let mut profiles = String::new();
-    for site in &layout.sites {
-        let hosts = [Some(site.host.clone()), layout.balancer.clone()];
-        let hosts = Vec::from_iter(hosts.into_iter().flatten());
-        let own = writer.issue(CLUSTER_CA, &site.name, &hosts)?;
-        match layout.is_helm {
-            true => writer.release(site, &own, &trust)?,
-            false => writer.server(site, &own, &trust)?,
+    generator.add_credentials(OPERATOR, &operator);
+    generator.add_credentials(CLIENT, &client);
+    generator.add_profiles(&operator);
+    for site in &description.sites {
+        let own = authorities.credentials(&Holder::site(description, site))?;
+        if description.helm {
+            generator.add_release(site, &own)?;
+        } else {
+            generator.add_server(site, &own);
         }
-        profiles += &fill(PROFILE, layout, site)
-            .replace("@ca@", &operator.ca)
-            .replace("@certificate@", &operator.certificate)
-            .replace("@key@", &operator.key);
     }
-    writer.file("temporal.toml", &profiles)?;
-    if let Some(host) = &layout.witness {
-        let own = writer.issue(CLUSTER_CA, "witness", std::slice::from_ref(host))?;
-        writer.credentials("witness", &own)?;
-        writer.file("witness/ca.crl", &trust.clusters.revoked)?;
-        let [first, second] = &layout.sites;
-        let script = format!("{SCRIPT}{START_WITNESS} {},{}\n", first.name, second.name);
-        writer.file("witness/start.sh", &script)?;
+    generator.add_witness()?;
+    generator.add_temporal()?;
+    if description.balancer.is_some() {
+        generator
+            .files
+            .insert(BALANCER.to_owned(), render::haproxy(description));
     }
-    if layout.balancer.is_some() {
-        writer.file("haproxy.cfg", &haproxy(layout))?;
-    }
-    Ok(writer.written)
+    Ok(generator.files)
 }
 
-impl Writer<'_> {
-    fn server(&mut self, site: &Site, own: &Credentials, trust: &Trust) -> anyhow::Result<()> {
+impl Generator<'_> {
+    fn add_server(&mut self, site: &Site, own: &Credentials) {
         let name = &site.name;
-        self.credentials(name, own)?;
-        self.file(&format!("{name}/client-cas.pem"), &trust.certificates())?;
-        self.file(&format!("{name}/ca.crl"), &trust.clusters.revoked)?;
-        self.file(&format!("{name}/clients.crl"), &trust.clients.revoked)?;
-        let config = trust.name_issuers(&fill(SERVER, self.layout, site));
-        self.file(&format!("{name}/meridian.yaml"), &config)?;
-        let settings = format!("{SETTINGS}{}\n", settings(self.layout).join("\n"));
-        self.file(&format!("{name}/settings.yaml"), &settings)?;
-        let schema = site.database.as_ref().map_or("", |_| CREATE_SCHEMA);
-        let script = format!("{SCRIPT}{schema}{START_SERVER}");
-        self.file(&format!("{name}/start.sh"), &script)
+        self.add_credentials(name, own);
+        self.add(name, "client-cas.pem", self.both_cas());
+        self.add(name, "ca.crl", self.clusters.revoked.clone());
+        self.add(name, "clients.crl", self.clients.revoked.clone());
+        self.add(name, "meridian.yaml", self.values(site).fill(SERVER));
+        let settings = render::settings(self.description).join("\n");
+        self.add(
+            name,
+            "settings.yaml",
+            format!("{SETTINGS_HEADER}{settings}\n"),
+        );
+        self.add_service(name, render::site_script(site));
     }
 
-    fn release(&mut self, site: &Site, own: &Credentials, trust: &Trust) -> anyhow::Result<()> {
-        let name = &site.name;
-        let internode = self.issue(&format!("ca/internode-{name}"), "internode", &[])?;
-        let secret = |group: &str, holder: &Credentials, ca: &str, revoked: Option<&str>| {
-            let mut files =
-                json!({ "tls.crt": holder.certificate, "tls.key": holder.key, "ca.crt": ca });
-            if let Some(revoked) = revoked {
-                files["ca.crl"] = revoked.into();
-            }
-            json!({
-                "apiVersion": "v1",
-                "kind": "Secret",
-                "type": "kubernetes.io/tls",
-                "metadata": { "name": format!("{name}-{group}-tls") },
-                "stringData": files,
-            })
-        };
-        let both_lists = format!("{}{}", trust.clusters.revoked, trust.clients.revoked);
+    fn add_release(&mut self, site: &Site, own: &Credentials) -> anyhow::Result<()> {
+        let holder = Holder::internode(site);
+        let internode = self.authorities.credentials(&holder)?;
+        let internode_ca = self.authorities.trust(&holder.ca)?.certificates;
+        let both_lists = format!("{}{}", self.clusters.revoked, self.clients.revoked);
+        let name = |group: &str| format!("{}-{group}-tls", site.name);
         let items = [
-            secret("frontend", own, &trust.certificates(), Some(&both_lists)),
-            secret("peer", own, &own.ca, Some(&trust.clusters.revoked)),
-            secret("internode", &internode, &internode.ca, None),
+            secret(&name("frontend"), own, &self.both_cas(), Some(&both_lists)),
+            secret(
+                &name("peer"),
+                own,
+                &self.clusters.certificates,
+                Some(&self.clusters.revoked),
+            ),
+            secret(&name("internode"), &internode, &internode_ca, None),
         ];
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
-        self.file(&format!("{name}/secrets.json"), &format!("{list:#}\n"))?;
-        let values = trust.name_issuers(&fill(VALUES, self.layout, site));
-        self.file(&format!("{name}/values.yaml"), &values)
-    }
-
-    fn issue(&self, ca: &str, holder: &str, hosts: &[String]) -> anyhow::Result<Credentials> {
-        self.issue_leaf(ca, holder, &certs::Leaf::new(holder).hosts(hosts))
-    }
-
-    fn issue_leaf(
-        &self,
-        ca: &str,
-        holder: &str,
-        leaf: &certs::Leaf,
-    ) -> anyhow::Result<Credentials> {
-        let issued = Operator::default().issue(&self.dir.join(ca), holder, leaf)?;
-        Ok(Credentials {
-            ca: read(&issued.ca)?,
-            certificate: read(&issued.certificate)?,
-            key: read(&issued.key)?,
-        })
-    }
-
-    /// Describes the CA in the folder `ca`, which has issued `issued`.
-    fn authority(&self, ca: &str, issued: &Credentials) -> anyhow::Result<Authority> {
-        let certificate = CertificateDer::from_pem_slice(issued.ca.as_bytes())?;
-        Ok(Authority {
-            subject: certs::Peer::of(&certificate)?.subject,
-            certificate: issued.ca.clone(),
-            revoked: read(&certs::revoke::ensure_list(&self.dir.join(ca))?)?,
-        })
-    }
-
-    fn credentials(&mut self, holder: &str, own: &Credentials) -> anyhow::Result<()> {
-        self.file(&format!("{holder}/ca.pem"), &own.ca)?;
-        self.file(&format!("{holder}/{holder}.pem"), &own.certificate)?;
-        self.file(&format!("{holder}/{holder}.key"), &own.key)
-    }
-
-    fn file(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
-        let path = self.dir.join(name);
-        let mode = match name.rsplit('.').next() {
-            Some("sh") => 0o755,
-            Some("key" | "toml" | "json") => 0o600,
-            _ => 0o644,
-        };
-        let write = || -> std::io::Result<()> {
-            fs::create_dir_all(path.parent().unwrap_or(self.dir))?;
-            let mut options = fs::File::options();
-            let mut file = options
-                .write(true)
-                .create_new(true)
-                .mode(mode)
-                .open(&path)?;
-            file.write_all(text.as_bytes())
-        };
-        write().with_context(|| format!("cannot write {}", path.display()))?;
-        self.written.push(name.to_owned());
+        self.add(&site.name, "secrets.json", format!("{list:#}\n"));
+        self.add(&site.name, "values.yaml", self.values(site).fill(VALUES));
         Ok(())
     }
-}
 
-impl Trust {
-    fn certificates(&self) -> String {
-        format!("{}{}", self.clusters.certificate, self.clients.certificate)
+    fn add_witness(&mut self) -> anyhow::Result<()> {
+        if let Some(holder) = Holder::witness(self.description) {
+            self.add_credentials(WITNESS, &self.authorities.credentials(&holder)?);
+            self.add(WITNESS, "ca.crl", self.clusters.revoked.clone());
+        }
+        if self.description.witness.is_some() {
+            self.add_service(WITNESS, render::witness_script(self.description));
+        }
+        Ok(())
     }
 
-    /// The subjects have only letters, digits, spaces and `=`, so each is a pattern of itself.
-    fn name_issuers(&self, template: &str) -> String {
-        template
-            .replace("@cluster_ca@", &self.clusters.subject)
-            .replace("@client_ca@", &self.clients.subject)
-    }
-}
-
-fn read(path: &Path) -> anyhow::Result<String> {
-    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
-}
-
-/// Replaces the `@NAME@` placeholders that describe a site.
-fn fill(template: &str, layout: &Layout, site: &Site) -> String {
-    let [first, second] = &layout.sites;
-    let (peer, version) = match site.name == first.name {
-        true => (second, "1"),
-        false => (first, "2"),
-    };
-    let metrics_ip = layout.balancer.as_ref().map_or("127.0.0.1", |_| "0.0.0.0");
-    let (store_indent, authorization_indent) = if layout.is_helm { (12, 6) } else { (8, 4) };
-    let indented = |text: &str, width: usize| {
-        let line_break = format!("\n{}", " ".repeat(width));
-        text.trim_end().replace('\n', &line_break)
-    };
-    template
-        .replace(
-            "@authorization@",
-            &indented(AUTHORIZATION, authorization_indent),
-        )
-        .replace("@sql@", &indented(&datastore(layout, site), store_indent))
-        .replace("@settings@", &settings(layout).join(", "))
-        .replace("@name@", &site.name)
-        .replace("@host@", &site.host)
-        .replace("@peer@", &peer.name)
-        .replace("@master@", &first.name)
-        .replace("@version@", version)
-        .replace("@namespace@", &layout.namespace)
-        .replace("@shards@", &layout.shards.to_string())
-        .replace("@metrics_ip@", metrics_ip)
-}
-
-fn datastore(layout: &Layout, site: &Site) -> String {
-    let Some(database) = &site.database else {
-        return "pluginName: sqlite\ndatabaseName: meridian.db".to_owned();
-    };
-    let password = match layout.is_helm {
-        true => "existingSecret: meridian-database",
-        false => "password: \"${DATABASE_PASSWORD:-}\"",
-    };
-    let attributes = json!(database.attributes);
-    format!(
-        "pluginName: {}\nconnectAddr: \"{}\"\ndatabaseName: \"{}\"\nuser: \"{}\"\n{password}\n\
-         connectAttributes: {attributes}",
-        database.plugin, database.address, database.name, database.user
-    )
-}
-
-/// The live settings, each as one line of YAML.
-fn settings(layout: &Layout) -> Vec<String> {
-    let mut lines = Vec::new();
-    if let Some(host) = &layout.witness {
-        lines.push(format!(
-            "system.witnessAddress: [{{ value: \"{host}:7230\" }}]"
-        ));
-        // With Temporal's defaults, the polls of a lost connection take tasks for 70 s.
-        lines.push("frontend.keepAliveTime: [{ value: 3s }]".to_owned());
-        lines.push("frontend.keepAliveTimeout: [{ value: 5s }]".to_owned());
-    }
-    if layout.balancer.is_some() {
-        // The balancer follows only this namespace.
-        let only = format!("constraints: {{ namespace: \"{}\" }}", layout.namespace);
-        lines.push(format!(
-            "frontend.workersFollowActiveCluster: [{{ value: true, {only} }}]"
-        ));
-    }
-    lines
-}
-
-/// The shipped HAProxy configuration, with this pair as the defaults of its variables.
-fn haproxy(layout: &Layout) -> String {
-    let namespace = format!("${{NAMESPACE-{}}}", layout.namespace);
-    let mut text = HAPROXY.replace("${NAMESPACE-default}", &namespace);
-    for (site, shipped) in layout.sites.iter().zip(["west", "east"]) {
-        let variable = shipped.to_uppercase();
-        let line = |name: &str, host: &str| {
-            format!("server {name} \"${{{variable}_ADDRESS-{host}:7233}}\"")
+    fn add_temporal(&mut self) -> anyhow::Result<()> {
+        let Some((temporal, holder)) = self
+            .description
+            .temporal
+            .as_ref()
+            .zip(Holder::temporal(self.description))
+        else {
+            return Ok(());
         };
-        text = text.replace(&line(shipped, shipped), &line(&site.name, &site.host));
+        let master = self.description.master();
+        self.add_credentials(TEMPORAL, &self.authorities.credentials(&holder)?);
+        self.add(
+            TEMPORAL,
+            "config.yaml",
+            self.values(master).fill(TEMPORAL_KEYS),
+        );
+        for (name, source) in [
+            ("temporal-ca.pem", &temporal.ca_file),
+            ("temporal-client.pem", &temporal.cert_file),
+            ("temporal-client.key", &temporal.key_file),
+        ] {
+            if let Some(source) = source {
+                self.add(&master.name, name, disk::read(source)?);
+            }
+        }
+        Ok(())
     }
-    text
+
+    fn add_profiles(&mut self, operator: &Credentials) {
+        let sites = self.description.sites.iter().map(|site| {
+            self.values(site)
+                .with("ca", &self.clusters.certificates)
+                .with("certificate", &operator.certificate)
+                .with("key", &operator.key)
+                .fill(PROFILE)
+        });
+        let profiles = sites
+            .chain(self.description.temporal.iter().map(temporal_profile))
+            .collect();
+        self.files.insert(PROFILES.to_owned(), profiles);
+    }
+
+    /// `ca.pem` verifies the servers, so a client too gets the clusters' CA.
+    fn add_credentials(&mut self, folder: &str, own: &Credentials) {
+        self.add(folder, "ca.pem", self.clusters.certificates.clone());
+        self.add(folder, &format!("{folder}.pem"), own.certificate.clone());
+        self.add(folder, &format!("{folder}.key"), own.key.clone());
+    }
+
+    fn add_service(&mut self, folder: &str, script: String) {
+        self.add(folder, "start.sh", script);
+        self.add(
+            folder,
+            &format!("meridian-{folder}.service"),
+            render::unit(folder),
+        );
+    }
+
+    fn add(&mut self, folder: &str, name: &str, text: String) {
+        self.files.insert(format!("{folder}/{name}"), text);
+    }
+
+    fn both_cas(&self) -> String {
+        format!(
+            "{}{}",
+            self.clusters.certificates, self.clients.certificates
+        )
+    }
+
+    fn values(&self, site: &Site) -> Values {
+        let values = Values::of_site(self.description, site)
+            .with("cluster_ca", &self.clusters.subject_pattern)
+            .with("client_ca", &self.clients.subject_pattern);
+        let authorization = values.fill(AUTHORIZATION);
+        values.with("authorization", authorization)
+    }
+}
+
+fn secret(name: &str, holder: &Credentials, ca: &str, revoked: Option<&str>) -> Value {
+    let mut files = json!({ "tls.crt": holder.certificate, "tls.key": holder.key, "ca.crt": ca });
+    if let Some(revoked) = revoked {
+        files["ca.crl"] = revoked.into();
+    }
+    json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "type": "kubernetes.io/tls",
+        "metadata": { "name": name },
+        "stringData": files,
+    })
+}
+
+fn temporal_profile(temporal: &Temporal) -> String {
+    let mut lines = vec![
+        format!("[profile.{TEMPORAL}]"),
+        format!("address = \"{}\"", temporal.address),
+    ];
+    for (key, file) in [
+        ("server_ca_cert_path", &temporal.ca_file),
+        ("client_cert_path", &temporal.cert_file),
+        ("client_key_path", &temporal.key_file),
+    ] {
+        lines.extend(
+            file.iter()
+                .map(|file| format!("tls.{key} = {}", json!(file.to_string_lossy()))),
+        );
+    }
+    lines.extend(
+        temporal
+            .server_name
+            .iter()
+            .map(|name| format!("tls.server_name = \"{name}\"")),
+    );
+    lines.join("\n") + "\n"
 }

@@ -1,6 +1,7 @@
 //! `meridian pair init`: its options, and the report of what it wrote and what to do next.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::ErrorKind,
     os::unix::fs::DirBuilderExt,
@@ -8,20 +9,26 @@ use std::{
     process::ExitCode,
 };
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use cluster_cli_connection::DEFAULT_NAMESPACE;
-use cluster_runtime::terminal::shell_word;
 use serde::Serialize;
 
 use super::{
-    files,
-    layout::{self, Layout},
+    authorities::{Authorities, WITNESS},
+    description::{self, Database, Description, Namespace, Protection, Site},
+    directory::Directory,
+    files::{self, BALANCER},
+    from_temporal::{self, TemporalArgs},
+    observed::Observed,
+    steps::Steps,
 };
 use crate::{
     Format,
-    certificates::{ClusterHost, host_name},
+    certificates::{ClusterHost, Operator, host_name},
 };
+
+const FAILOVER_VERSION_INCREMENT: i64 = 100;
 
 /// The options of `meridian pair init`.
 #[derive(Clone, Debug, Args)]
@@ -37,10 +44,10 @@ pub struct InitArgs {
     /// key `password` of the secret meridian-database.
     #[arg(long, value_name = "NAME=URL")]
     pub database: Vec<String>,
-    /// Namespace that the client certificate may use, and that `pair connect` registers.
-    #[arg(long, short, default_value = DEFAULT_NAMESPACE, value_parser = layout::namespace)]
+    /// Namespace that the client certificate may use, and that `pair apply` registers.
+    #[arg(long, short, default_value = DEFAULT_NAMESPACE, value_parser = description::namespace_name)]
     pub namespace: String,
-    /// Number of history shards. It cannot change later.
+    /// Number of history shards. A site keeps it until it gets a new database.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=16_384))]
     pub shards: u16,
     /// Also configure HAProxy on this host, to send clients to the active cluster. The clusters
@@ -53,6 +60,9 @@ pub struct InitArgs {
     /// Write values and secrets for the Helm chart instead of configuration files.
     #[arg(long)]
     pub helm: bool,
+    /// The Temporal cluster to migrate from.
+    #[command(flatten)]
+    pub temporal: TemporalArgs,
     /// Directory to create.
     #[arg(long, default_value = "pair")]
     pub dir: PathBuf,
@@ -69,13 +79,10 @@ struct PairFiles {
     next_steps: Vec<String>,
 }
 
-pub(super) fn run(args: &InitArgs) -> anyhow::Result<ExitCode> {
-    let layout = Layout::new(args)?;
-    let report = PairFiles {
-        directory: args.dir.display().to_string(),
-        files: create(&args.dir, &layout)?,
-        next_steps: next_steps(&args.dir, &layout),
-    };
+pub(super) async fn run(args: &InitArgs) -> anyhow::Result<ExitCode> {
+    let mut description = describe(args)?;
+    from_temporal::add(&args.temporal, &mut description).await?;
+    let report = create(&args.dir, &description)?;
     args.output.print(&report, |report| {
         let (count, directory) = (report.files.len(), &report.directory);
         let mut lines = vec![format!("wrote {count} files to {directory}. Next:")];
@@ -85,8 +92,64 @@ pub(super) fn run(args: &InitArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+fn describe(args: &InitArgs) -> anyhow::Result<Description> {
+    ensure!(
+        args.site.len() == 2,
+        "give --site twice, once for each cluster"
+    );
+    let mut databases = BTreeMap::new();
+    for text in &args.database {
+        // Errors omit the text, which may contain a password.
+        let (name, url) = text.split_once('=').unwrap_or_default();
+        ensure!(
+            args.site.iter().any(|site| site.cluster == name),
+            "--database must be NAME=URL, with the NAME of a --site"
+        );
+        let database =
+            Database::parse(url).with_context(|| format!("invalid database of {name}"))?;
+        ensure!(
+            databases.insert(name, database).is_none(),
+            "{name} has two --database options"
+        );
+    }
+    let sites = args
+        .site
+        .iter()
+        .zip(1..)
+        .map(|(site, initial_failover_version)| Site {
+            name: site.cluster.clone(),
+            address: site.host.clone(),
+            peer_address: None,
+            other_names: Vec::new(),
+            database: databases.remove(site.cluster.as_str()).unwrap_or_default(),
+            shards: args.shards,
+            initial_failover_version,
+            hosts: Vec::new(),
+        });
+    let protection = if args.witness.is_some() {
+        Protection::Automatic
+    } else {
+        Protection::Asynchronous
+    };
+    let description = Description {
+        failover_version_increment: FAILOVER_VERSION_INCREMENT,
+        witness: args.witness.clone(),
+        etcd: Vec::new(),
+        balancer: args.balancer.clone(),
+        helm: args.helm,
+        namespaces: vec![Namespace {
+            name: args.namespace.clone(),
+            protection,
+        }],
+        sites: sites.collect(),
+        temporal: None,
+    };
+    description.check()?;
+    Ok(description)
+}
+
 /// Creates the directory with all its files, and removes it again after a failure.
-fn create(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> {
+fn create(dir: &Path, description: &Description) -> anyhow::Result<PairFiles> {
     match fs::DirBuilder::new().mode(0o700).create(dir) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => bail!(
             "{} already exists, and nothing was changed; name a new directory with --dir",
@@ -95,53 +158,133 @@ fn create(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> {
         created => created.with_context(|| format!("cannot create {}", dir.display()))?,
     }
     // The first error is the one to report. A leftover directory is reported by the next attempt.
-    files::write(dir, layout).inspect_err(|_| drop(fs::remove_dir_all(dir)))
+    fill(dir, description).inspect_err(|_| drop(fs::remove_dir_all(dir)))
 }
 
-fn next_steps(dir: &Path, layout: &Layout) -> Vec<String> {
-    let path = |name: &str| shell_word(&dir.join(name).display().to_string());
-    let mut steps = Vec::new();
-    for site in &layout.sites {
-        let (name, host) = (&site.name, &site.host);
-        steps.push(match layout.is_helm {
-            true => format!(
-                "install {name}, and point {host} at its frontend service: kubectl apply -f {} && \
-                 helm install {name} CHART -f {} --set server.image.repository=IMAGE",
-                path(&format!("{name}/secrets.json")),
-                path(&format!("{name}/values.yaml")),
-            ),
-            false => format!("copy {} to {host}, and run its start.sh", path(name)),
-        });
-    }
-    if let Some(host) = &layout.witness {
-        let folder = path("witness");
-        steps.push(format!("copy {folder} to {host}, and run its start.sh"));
-    }
-    if let Some(host) = &layout.balancer {
-        steps.push(format!(
-            "run HAProxy on {host} with {}",
-            path("haproxy.cfg")
+fn fill(dir: &Path, description: &Description) -> anyhow::Result<PairFiles> {
+    let mut directory = Directory::open(dir)?;
+    let authorities = Authorities::new(dir, Operator::default());
+    let mut written = vec![directory.describe(description)?];
+    written.extend(directory.update(files::generate(description, &authorities)?)?);
+    Ok(PairFiles {
+        directory: dir.display().to_string(),
+        files: written.into_iter().map(|file| file.path).collect(),
+        next_steps: next_steps(&directory, description)?,
+    })
+}
+
+fn next_steps(directory: &Directory, description: &Description) -> anyhow::Result<Vec<String>> {
+    let path = |name: &str| directory.shown(name);
+    let steps = Steps::new(description, directory)?;
+    let mut texts = Vec::from_iter(description.sites.iter().map(|site| steps.install(site)));
+    texts.extend(
+        description
+            .witness
+            .iter()
+            .map(|host| steps.start(WITNESS, host)),
+    );
+    texts.extend(
+        description
+            .balancer
+            .iter()
+            .map(|host| format!("run HAProxy on {host} with {}", path(BALANCER))),
+    );
+    texts.push(format!("give {} to clients and workers", path("client")));
+    if description.temporal.is_some() {
+        texts.push(steps.for_temporal());
+        texts.extend(
+            steps
+                .migration(&Observed::default())
+                .into_iter()
+                .map(|step| step.text),
+        );
+        texts.push(format!(
+            "when you no longer need to move back, set keep_replica = false in {}",
+            path(description::FILE)
         ));
     }
-    let [first, second] = &layout.sites;
-    steps.push(format!(
-        "connect the clusters: meridian pair connect --config-file {} --profile {} --also-profile {}",
-        path("temporal.toml"),
-        first.name,
-        second.name
+    texts.push(format!(
+        "connect the clusters, and protect the namespace: {}",
+        directory.command("apply")
     ));
-    steps.push(format!("give {} to clients and workers", path("client")));
-    steps.push(format!(
+    texts.push(format!(
         "for the console at https://{}:7243/console, trust {} in your browser, and import the \
          result of: openssl pkcs12 -export -in {} -inkey {} -out operator.p12",
-        first.host,
+        description.master().address,
         path("operator/ca.pem"),
         path("operator/operator.pem"),
         path("operator/operator.key")
     ));
-    steps.push(format!(
-        "keep {} secret and off the servers; certificates expire in a year, and renewal needs it",
-        path("ca")
+    texts.push(format!(
+        "keep all of {} secret, backed up and off the servers; its certificates expire in a year",
+        path("")
     ));
-    steps
+    Ok(texts)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    const SITES: &str = "--site west=w.example --site east=e.example";
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: InitArgs,
+    }
+
+    fn described(line: &str) -> anyhow::Result<Description> {
+        let words = std::iter::once("init").chain(line.split(' '));
+        describe(&Line::try_parse_from(words)?.args)
+    }
+
+    #[test]
+    fn a_database_url_gets_its_default_port_and_keeps_its_options() {
+        let line = format!("{SITES} --database east=mysql://app@db/orders?tls=true");
+        let sites = described(&line).expect("a description").sites;
+        let urls = Vec::from_iter(sites.iter().map(|site| site.database.to_string()));
+        assert_eq!(
+            urls,
+            ["sqlite:meridian.db", "mysql://app@db:3306/orders?tls=true"]
+        );
+    }
+
+    #[test]
+    fn invalid_pairs_are_rejected_without_showing_a_password() {
+        for (line, expected) in [
+            ("--site west=a", "twice"),
+            ("--site west=a --site west=b", "different names"),
+            ("--site west=a --site east=A", "different names"),
+            ("--site west=a --site operator=b", "invalid cluster name"),
+            ("--site west=a --site ../east=b", "invalid cluster name"),
+            ("--site west=a --site east=West", "identify it as"),
+            ("--site west=a --site east=b:7233", "without a port"),
+            ("--site west=a --site east=fd00::1", "IPv6"),
+            ("SITES --witness east", "identify it as"),
+            ("SITES --witness e.example", "another host"),
+            ("SITES --helm", "SQLite"),
+            (
+                "SITES --database west=mysql://a@b/c --database east=mysql://d@B:3306/c",
+                "needs its own",
+            ),
+            ("SITES -n temporal-system", "not temporal-system"),
+            ("SITES --database postgres://a:secret@b/c", "NAME=URL"),
+            ("SITES --database west=postgres://a:secret@b/c", "remove"),
+            (
+                "SITES --database west=mysql://a@b/c?password=secret",
+                "remove",
+            ),
+            ("SITES --database west=postgres://a@b:x/c", "expected"),
+            ("SITES --database west=postgres://a@b/${HOME}", "expected"),
+            ("SITES --database west=postgres://a@b/c?x", "KEY=VALUE"),
+        ] {
+            let error = described(&line.replace("SITES", SITES)).expect_err(line);
+            let error = format!("{error:#}");
+            assert!(error.contains(expected), "{line}: {error}");
+            assert!(!error.contains("secret"), "{line}: {error}");
+        }
+    }
 }

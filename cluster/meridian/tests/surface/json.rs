@@ -52,6 +52,8 @@ const DOCUMENTS: &[Document] = &[
     ("namespace rejoin",          "$",            "Plan",     "cluster/cli/src/namespaces/rejoin.rs"),
     ("namespace switchover",      "$",            "Report",   "cluster/cli/src/namespaces/switchover.rs"),
     ("namespace update",          "$",            "Shown",    "cluster/cli/src/namespaces.rs"),
+    ("pair apply",                "$",            "PairReport", "cluster/cli/src/pair/report.rs"),
+    ("pair rotate",               "$",            "PairReport", "cluster/cli/src/pair/report.rs"),
     ("pair connect",              "$[]",          "Readiness", "cluster/cli/src/readiness.rs"),
     ("pair init",                 "$",            "PairFiles", "cluster/cli/src/pair/init.rs"),
     ("plan abort",              "$",            "PlanRecord", "cluster/cli/src/plans/report.rs"),

@@ -1,10 +1,10 @@
 authorizer: default
 claimMapper: default
-# Each issuer is the subject of a trusted CA, so the clients' CA cannot issue an operator or a peer.
+# Each issuer matches the subject of a trusted CA, so the clients' CA cannot issue an operator or a peer.
 clusterIssuer: "@cluster_ca@"
 certificates:
   - { name: "CN=operator", issuer: "@cluster_ca@", permissions: ["temporal-system:admin"] }
-  - { name: "CN=client", issuer: "@client_ca@", permissions: ["@namespace@:write"] }
-  # The peer forwards clients' calls under its own certificate. It reaches only the namespaces that
+  - { name: "CN=client", issuer: "@client_ca@", permissions: [@client_permissions@] }
+  # A peer forwards clients' calls under its own certificate. It reaches only the namespaces that
   # it shares, and only while it is registered.
-  - { name: "CN=@peer@", issuer: "@cluster_ca@", peer: true, permissions: ["temporal-system:write"] }
+  - { name: ".*", issuer: "@cluster_ca@", peer: true, permissions: ["temporal-system:write"] }

@@ -1,13 +1,16 @@
-# Cluster @name@, which replicates with @peer@. Paths are relative to this directory.
+# Cluster @name@, generated from pair.toml. Paths are relative to this directory.
 persistence:
-  numHistoryShards: @shards@    # cannot be changed later
+  numHistoryShards: @shards@    # fixed for this database
   datastores:
     default:
       sql:
         @sql@
 global:
+  @membership@
   metrics: { prometheus: { listenAddress: "@metrics_ip@:9090" } }
   tls:
+    @internode@
+    @plaintext_temporal@
     frontend:
       server:
         certFile: @name@.pem
@@ -16,18 +19,20 @@ global:
         crlFiles: [ca.crl, clients.crl]
         requireClientAuth: true
     remoteClusters:
+      @tls_temporal@
       "*":
         client: { certFile: @name@.pem, keyFile: @name@.key, rootCaFiles: [ca.pem], crlFiles: [ca.crl] }
   authorization:
     @authorization@
-# The other services listen on loopback only.
+# A service that is not listed listens on loopback only.
 services:
   frontend: { rpc: { bindOnIP: 0.0.0.0, grpcPort: 7233, httpPort: 7243 } }
+  @internal_services@
 clusterMetadata:
   enableGlobalNamespace: true
-  failoverVersionIncrement: 100
+  failoverVersionIncrement: @increment@
   masterClusterName: "@master@"
   currentClusterName: "@name@"
   clusterInformation:
-    "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:7233" }
+    "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:7233"@http_address@ }
 dynamicConfigClient: { filepath: settings.yaml }

@@ -1,11 +1,11 @@
-# Cluster @name@, which replicates with @peer@. It needs the secrets in secrets.json.
+# Cluster @name@, generated from pair.toml. It needs the secrets in secrets.json.
 server:
   replicaCount: 2
   frontend:
     service: { type: LoadBalancer }    # @host@ must lead here
   config:
     persistence:
-      numHistoryShards: @shards@    # cannot be changed later
+      numHistoryShards: @shards@    # fixed for this database
       datastores:
         default:
           sql:
@@ -14,7 +14,7 @@ server:
       @authorization@
     clusterMetadata:
       enableGlobalNamespace: true
-      failoverVersionIncrement: 100
+      failoverVersionIncrement: @increment@
       masterClusterName: "@master@"
       currentClusterName: "@name@"
       clusterInformation:

@@ -1,0 +1,197 @@
+//! `meridian pair apply`: makes the files, and then the running clusters, match `pair.toml`.
+//!
+//! The edit is checked before any file changes, because an operator may copy whatever is in the
+//! directory. After that, each round reads the clusters to find what is left, so the command can be
+//! killed and repeated.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, bail, ensure};
+use clap::Args;
+
+use super::{
+    adopt,
+    authorities::{Authorities, Holder, Phase},
+    converge::{self, Convergence},
+    description::Description,
+    directory::Directory,
+    files,
+    guard::{Departure, Edit},
+    observed::Observed,
+    plan,
+    report::{DirectoryArgs, PairReport},
+    sites::Sites,
+    steps::{Step, Steps},
+    waiting::retry,
+};
+
+/// The options of `meridian pair apply`.
+#[derive(Clone, Debug, Args)]
+pub struct ApplyArgs {
+    /// Allow removing a site, and lowering the protection of a namespace.
+    #[arg(long)]
+    pub reduce_protection: bool,
+    /// The database that pair.toml now names for this site has the site's data: it has only moved, or
+    /// you are undoing a change. Can be repeated.
+    #[arg(long, value_name = "SITE")]
+    pub keeps_data: Vec<String>,
+    /// The directory and the output format.
+    #[command(flatten)]
+    pub common: DirectoryArgs,
+}
+
+pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
+    let operator = &args.common.operator;
+    let mut directory = args.common.open()?;
+    let authorities = Authorities::open(&directory.root, operator.clone())?;
+    let mut report = PairReport::new(&args.common);
+    if !directory.has_description() {
+        report
+            .files
+            .push(adopt::run(&mut directory, &authorities, operator).await?);
+    }
+    let before = directory.applied()?;
+    let (description, text) = directory.description()?;
+    for site in &args.keeps_data {
+        ensure!(
+            description.site(site).is_some(),
+            "--keeps-data names {site}, which is not a site"
+        );
+        directory.state.leaving.remove(site);
+    }
+    if description != before || !directory.state.leaving.is_empty() {
+        admit(&args, &before, &description, &mut directory, &mut report).await?;
+    }
+    revoke_dropped(&before, &description, &authorities)?;
+    directory.state.description = text;
+    report
+        .files
+        .extend(directory.update(files::generate(&description, &authorities)?)?);
+
+    let convergence = Convergence {
+        sites: Sites::new(&description, &directory.root, operator),
+        args: &args.common,
+        may_reduce_protection: args.reduce_protection,
+    };
+    // No later run would print these steps, so they are printed after a failure too.
+    let unobservable = Steps::new(&description, &directory)?.unobservable(&report.files);
+    if let Err(error) = convergence.run(&mut directory, &mut report).await {
+        for step in report.steps.iter().chain(&unobservable) {
+            tell!("still to do: {step}");
+        }
+        return Err(error);
+    }
+    report.steps.extend(unobservable);
+    if authorities.phase() != Phase::Settled {
+        let text = format!(
+            "the CAs are being replaced; for the next step, run: {}",
+            directory.command("rotate --ca")
+        );
+        report.steps.push(Step::new("ca", text));
+    }
+    report.conclude(directory.command("apply"), args.common.output)
+}
+
+/// Checks an edit against the running clusters, and removes a site that the edit drops.
+async fn admit(
+    args: &ApplyArgs,
+    before: &Description,
+    after: &Description,
+    directory: &mut Directory,
+    report: &mut PairReport,
+) -> anyhow::Result<()> {
+    let sites = Sites::new(before, &directory.root, &args.common.operator);
+    let observed = sites.observe().await;
+    directory.state.learn(&observed);
+    if !directory.state.has_run {
+        return Ok(());
+    }
+    let edit = Edit {
+        before,
+        after,
+        leaving: directory.state.leaving.keys().cloned().collect(),
+        keeping_data: &args.keeps_data,
+    };
+    let departure = edit.departure()?;
+    edit.check_dropped_links(&observed)?;
+    match departure {
+        // This repeats in every run until the site has restarted, because a failover can make it active.
+        Some(Departure::NewDatabase(site)) => {
+            let checked = edit.check_copies(site, &sites, &observed).await;
+            checked.with_context(|| format!("{site} must not start on an empty database now (pass --keeps-data {site} if the database has its data)"))?;
+            if let Some(id) = database_id(site, &observed) {
+                directory.state.leaving.entry(site.to_owned()).or_insert(id);
+            }
+        }
+        Some(Departure::Removed(site)) => {
+            let checked = edit.check_copies(site, &sites, &observed).await;
+            checked.with_context(|| format!("cannot remove {site}"))?;
+            remove(args, site, &sites, &observed, report).await?;
+            directory.state.leaving.remove(site);
+        }
+        None => {}
+    }
+    Ok(())
+}
+
+/// Runs before the description counts as applied, so that an interrupted removal is repeated.
+async fn remove(
+    args: &ApplyArgs,
+    site: &str,
+    sites: &Sites<'_>,
+    observed: &Observed,
+    report: &mut PairReport,
+) -> anyhow::Result<()> {
+    let actions = plan::removal(site, observed);
+    if !actions.is_empty() && !args.reduce_protection {
+        bail!(
+            "without {site}, the namespaces have only one copy. To accept that, pass --reduce-protection"
+        );
+    }
+    for action in actions {
+        if args.common.dry_run {
+            report.remaining_actions.push(action.to_string());
+        } else {
+            // The server refuses to remove the active cluster, should a failover happen meanwhile.
+            retry(args.common.timeout, async || {
+                converge::execute(sites, &action).await
+            })
+            .await?;
+            report.actions.push(action.to_string());
+        }
+    }
+    report.steps.push(Step::new(
+        site,
+        "stop its hosts for good. Its database is not deleted",
+    ));
+    Ok(())
+}
+
+/// Returns the id of a site's database, from the site or else from its peer.
+fn database_id(site: &str, observed: &Observed) -> Option<String> {
+    let own = observed.clusters.get(site).map(|cluster| &cluster.own);
+    let record = own.or_else(|| {
+        observed
+            .clusters
+            .values()
+            .find_map(|cluster| cluster.peers.get(site))
+    });
+    record.map(|record| record.cluster_id.clone())
+}
+
+fn revoke_dropped(
+    before: &Description,
+    after: &Description,
+    authorities: &Authorities,
+) -> anyhow::Result<()> {
+    let kept = Holder::all(after);
+    for holder in Holder::all(before) {
+        if !kept
+            .iter()
+            .any(|one| one.ca == holder.ca && one.name == holder.name)
+        {
+            authorities.revoke(&holder)?;
+        }
+    }
+    Ok(())
+}

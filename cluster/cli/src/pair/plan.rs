@@ -1,0 +1,213 @@
+//! Finds the actions that make running clusters match their description. Pure.
+//!
+//! No action changes a namespace's active cluster. That is the job of a failover, so a description
+//! can never undo one.
+
+use anyhow::ensure;
+use namespaces_keys::{Policy, Setting};
+
+use super::{
+    action::{Action, Change, RETENTION_DAYS, is_current},
+    description::{Description, Namespace, Protection},
+    observed::{Observed, Replica},
+};
+
+/// Returns the actions in their order. The caller runs the first, and then observes again.
+///
+/// # Errors
+///
+/// Fails if connecting the sites would put data at risk.
+pub(super) fn actions(
+    description: &Description,
+    observed: &Observed,
+) -> anyhow::Result<Vec<Action>> {
+    // A silent site may have a namespace that the other has lost. Registering it again would
+    // create a second, empty namespace of that name.
+    if observed.clusters.len() < description.sites.len() {
+        return Ok(Vec::new());
+    }
+    check_replicas(description, observed)?;
+    let mut actions = connections(description, observed);
+    let mut managed = Vec::new();
+    for wanted in &description.namespaces {
+        if !awaits_migration(description, observed, &wanted.name) {
+            managed.push((
+                wanted.protection,
+                replicate(description, observed, wanted, &mut actions),
+            ));
+        }
+    }
+    // Temporal leaves after the second site has joined, so there are always two copies.
+    if let Some(temporal) = &description.temporal
+        && !temporal.keep_replica
+        && !observed
+            .namespaces()
+            .iter()
+            .any(|one| one.active == temporal.name)
+        && managed.len() == description.namespaces.len()
+    {
+        actions.extend(removal(&temporal.name, observed));
+    }
+    for (wanted, namespace) in managed {
+        if let Some(standby) = description.peer_of(&namespace.active) {
+            let changes = protect(&namespace, wanted, &standby.name);
+            actions.extend(
+                changes
+                    .into_iter()
+                    .map(|change| change.at(&namespace.active)),
+            );
+        }
+    }
+    Ok(actions)
+}
+
+/// Whether the namespace has not left Temporal yet, or must stay able to move back.
+pub(super) fn awaits_migration(description: &Description, observed: &Observed, name: &str) -> bool {
+    description.temporal.as_ref().is_some_and(|temporal| {
+        observed.namespace(name).is_none_or(|namespace| {
+            namespace.active == temporal.name
+                || (temporal.keep_replica && namespace.lists(&temporal.name))
+        })
+    })
+}
+
+/// Returns the actions that remove a cluster, which must not be active for any namespace.
+pub(super) fn removal(cluster: &str, observed: &Observed) -> Vec<Action> {
+    let mut actions = Vec::new();
+    for namespace in observed
+        .namespaces()
+        .into_iter()
+        .filter(|one| one.lists(cluster))
+    {
+        if namespace.synchronous.iter().any(|name| name == cluster) {
+            actions.push(
+                Change::MakeAsynchronous {
+                    namespace: namespace.name.clone(),
+                }
+                .at(&namespace.active),
+            );
+        }
+        let change = Change::RemoveReplica {
+            namespace: namespace.clone(),
+            cluster: cluster.to_owned(),
+        };
+        actions.push(change.at(&namespace.active));
+    }
+    for (name, site) in &observed.clusters {
+        if site.peers.contains_key(cluster) {
+            actions.push(
+                Change::Disconnect {
+                    peer: cluster.to_owned(),
+                }
+                .at(name),
+            );
+        }
+    }
+    actions
+}
+
+fn check_replicas(description: &Description, observed: &Observed) -> anyhow::Result<()> {
+    for (site, cluster) in &observed.clusters {
+        for (name, replica) in &cluster.replicas {
+            let newest = observed.namespace(name).unwrap_or(replica);
+            let is_described = description.namespaces.iter().any(|one| one.name == *name);
+            ensure!(
+                replica.id == newest.id || !is_described,
+                "each site has its own namespace named {name}, and they cannot be merged; delete one of them"
+            );
+            // The empty site would learn that it is active, and serve without the existing runs.
+            let active = &newest.active;
+            ensure!(
+                observed
+                    .clusters
+                    .get(active)
+                    .is_none_or(|active| active.has(newest)),
+                "{name} is active in {active}, whose database no longer has it, so {site} has the only copy. \
+                 First make {site} active; see docs/runbooks/forced-failover.md"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn connections(description: &Description, observed: &Observed) -> Vec<Action> {
+    let missing = observed.clusters.iter().filter_map(|(name, cluster)| {
+        let peer = description.peer_of(name)?;
+        let actual = &observed.clusters.get(&peer.name)?.own;
+        let address = peer.address_for_peer();
+        let stored = cluster.peers.get(&peer.name);
+        if stored
+            .is_some_and(|stored| is_current(stored, actual) && stored.cluster_address == address)
+        {
+            return None;
+        }
+        Some(Change::connect(&peer.name, address, stored).at(name))
+    });
+    missing.collect()
+}
+
+/// Adds the actions that give every site a replica, and returns the namespace.
+fn replicate(
+    description: &Description,
+    observed: &Observed,
+    wanted: &Namespace,
+    actions: &mut Vec<Action>,
+) -> Replica {
+    let sites = description.sites.iter().map(|site| site.name.clone());
+    let Some(namespace) = observed.namespace(&wanted.name) else {
+        let master = &description.master().name;
+        let change = Change::Register {
+            namespace: wanted.name.clone(),
+            clusters: sites.collect(),
+            retention_days: RETENTION_DAYS,
+        };
+        actions.push(change.at(master));
+        return Replica {
+            name: wanted.name.clone(),
+            active: master.clone(),
+            ..Replica::default()
+        };
+    };
+    for cluster in sites.filter(|site| !namespace.lists(site)) {
+        actions.push(
+            Change::AddReplica {
+                namespace: namespace.clone(),
+                cluster,
+            }
+            .at(&namespace.active),
+        );
+    }
+    namespace.clone()
+}
+
+/// The options of `meridian auto enable` and a suspension are the operator's, and stay.
+fn protect(replica: &Replica, wanted: Protection, standby: &str) -> Vec<Change> {
+    let namespace = replica.name.clone();
+    let current = replica.protection();
+    if wanted < current {
+        return vec![if wanted == Protection::Asynchronous {
+            Change::MakeAsynchronous { namespace }
+        } else {
+            Change::Disarm { namespace }
+        }];
+    }
+    let mut changes = Vec::new();
+    if Protection::Synchronous <= wanted && !replica.synchronous.iter().any(|name| name == standby)
+    {
+        changes.push(Change::MakeSynchronous {
+            namespace: namespace.clone(),
+            standby: standby.to_owned(),
+        });
+    }
+    if wanted == Protection::Automatic && current < wanted {
+        let policy = match replica.automatic {
+            Setting::On(policy) => Policy {
+                observes: false,
+                ..policy
+            },
+            Setting::Off | Setting::Overridden => Policy::default(),
+        };
+        changes.push(Change::Arm { namespace, policy });
+    }
+    changes
+}

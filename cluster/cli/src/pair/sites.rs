@@ -1,0 +1,228 @@
+//! Calls a pair's clusters and witness with the operator's certificate from the pair's directory.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::{Context, ensure};
+use certs::{Served, ServerVerifier, Source, Store};
+use cluster_cli_connection::{TlsFiles, Unreachable};
+use futures::future::join_all;
+use namespaces_keys::{Setting, SyncPair};
+use proto_failover::meridian::failover::v1::{
+    GetStatusRequest, ListHostFilesRequest, NamespaceStatus,
+};
+use proto_messages::temporal::api::{
+    enums::v1::NamespaceState, workflowservice::v1::DescribeNamespaceResponse,
+};
+use proto_replication::meridian::replication::v1::CompareRunsRequest;
+use tokio::net::TcpStream;
+use tonic::Code;
+
+use super::{
+    description::{Description, host_of},
+    observed::{Cluster, Observed, Replica},
+    waiting::limited,
+};
+use crate::{
+    ConnectArgs,
+    certificates::{OPERATOR, Operator},
+    clusters,
+    connect::Server,
+    namespaces, output,
+};
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct Sites<'a> {
+    pub description: &'a Description,
+    credentials: PathBuf,
+    operator: &'a Operator,
+}
+
+impl<'a> Sites<'a> {
+    pub(super) fn new(description: &'a Description, root: &Path, operator: &'a Operator) -> Self {
+        Self {
+            description,
+            credentials: root.join(OPERATOR),
+            operator,
+        }
+    }
+
+    /// Opens a new connection, because hosts restart while a command waits.
+    pub(super) async fn connect(&self, name: &str) -> anyhow::Result<Server> {
+        let site = self
+            .description
+            .site(name)
+            .with_context(|| format!("{name} is not a site of this pair"))?;
+        let [ca, certificate, key] = self.credential_files().map(Some);
+        let mut args = ConnectArgs::direct(
+            &site.frontend(),
+            &TlsFiles {
+                ca,
+                certificate,
+                key,
+                server_name: None,
+            },
+        );
+        args.reason.clone_from(&self.operator.reason);
+        args.identity = self.operator.identity.clone().unwrap_or_default();
+        args.connect().await
+    }
+
+    pub(super) async fn observe(&self) -> Observed {
+        let members = self.description.witness_members();
+        let (clusters, witness) = tokio::join!(
+            join_all(
+                self.description
+                    .sites
+                    .iter()
+                    .map(|site| limited(self.read_cluster(&site.name)))
+            ),
+            join_all(members.iter().map(|member| self.read_witness(member))),
+        );
+        let mut observed = Observed::default();
+        for (site, result) in self.description.sites.iter().zip(clusters) {
+            match result {
+                Ok(cluster) => observed.clusters.extend([(site.name.clone(), cluster)]),
+                Err(error) => observed.errors.extend([(site.name.clone(), cause(&error))]),
+            }
+        }
+        for (member, result) in members.into_iter().zip(witness) {
+            match result {
+                Ok(served) => observed.witness.extend([(member, served)]),
+                Err(error) => observed.errors.extend([(member, cause(&error))]),
+            }
+        }
+        observed
+    }
+
+    /// Returns the verdicts of `meridian status` at a site.
+    pub(super) async fn status(&self, site: &str) -> anyhow::Result<Vec<NamespaceStatus>> {
+        let server = self.connect(site).await?;
+        let status = server
+            .failover()
+            .get_status(GetStatusRequest::default())
+            .await;
+        Ok(status
+            .with_context(|| server.cannot("read the status"))?
+            .into_inner()
+            .namespaces)
+    }
+
+    /// Whether a site may still be missing runs that are older than its replica.
+    pub(super) async fn is_partial(&self, site: &str, namespace: &Replica) -> anyhow::Result<bool> {
+        let server = self.connect(site).await?;
+        let request = CompareRunsRequest {
+            namespace_id: namespace.id.clone(),
+            namespace: namespace.name.clone(),
+            ..Default::default()
+        };
+        let compared = server.replication().compare_runs(request).await;
+        Ok(compared
+            .with_context(|| server.cannot("check the replica"))?
+            .into_inner()
+            .is_partial)
+    }
+
+    async fn read_cluster(&self, name: &str) -> anyhow::Result<Cluster> {
+        let server = self.connect(name).await?;
+        let actual = clusters::current_name(&server).await?;
+        ensure!(
+            actual == name,
+            "{} is a frontend of {actual}",
+            server.address()
+        );
+        let mut cluster = Cluster::default();
+        for record in clusters::all(&server).await? {
+            if record.cluster_name == name {
+                cluster.own = record;
+            } else {
+                cluster.peers.insert(record.cluster_name.clone(), record);
+            }
+        }
+        let replicas = namespaces::all(&server)
+            .await?
+            .into_iter()
+            .filter_map(replica);
+        cluster.replicas = replicas
+            .filter(|one| one.lists(name))
+            .map(|one| (one.name.clone(), one))
+            .collect();
+        cluster.hosts = match server
+            .failover()
+            .list_host_files(ListHostFilesRequest {})
+            .await
+        {
+            Err(status) if status.code() == Code::Unimplemented => None,
+            listed => Some(
+                listed
+                    .with_context(|| server.cannot("list the hosts"))?
+                    .into_inner()
+                    .hosts,
+            ),
+        };
+        Ok(cluster)
+    }
+
+    async fn read_witness(&self, member: &str) -> anyhow::Result<Served> {
+        let [ca, certificate, key] = self.credential_files();
+        let store = Store::open(Source::mutual(ca, certificate, key)).await?;
+        let mut client =
+            Arc::unwrap_or_clone(store.client().config().context("the operator has no CA")?);
+        // Nothing is sent, and the caller inspects the certificate. An etcd can have its own CA.
+        client
+            .dangerous()
+            .set_certificate_verifier(Arc::new(ServerVerifier::accepting_all()));
+        let handshake = async {
+            Served::read(TcpStream::connect(member).await?, host_of(member), &client).await
+        };
+        Ok(tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake)
+            .await
+            .ok()
+            .context("timed out")??)
+    }
+
+    fn credential_files(&self) -> [PathBuf; 3] {
+        ["ca.pem", "operator.pem", "operator.key"].map(|name| self.credentials.join(name))
+    }
+}
+
+/// Omits the advice of a connection error, which names flags that these commands do not have.
+fn cause(error: &anyhow::Error) -> String {
+    let text = output::explain(error);
+    if !error.is::<Unreachable>() {
+        return text;
+    }
+    let end = [": ", ". "].iter().filter_map(|mark| text.find(mark)).min();
+    text[..end.unwrap_or(text.len())].replace(
+        "in --tls-ca-path (by default, the system's CAs)",
+        "of this pair",
+    )
+}
+
+fn replica(described: DescribeNamespaceResponse) -> Option<Replica> {
+    let info = described.namespace_info?;
+    if info.name == "temporal-system" || info.state() == NamespaceState::Deleted {
+        return None;
+    }
+    let replication = described.replication_config?;
+    let synchronous = SyncPair::read(&info.data)
+        .into_iter()
+        .flat_map(SyncPair::clusters);
+    Some(Replica {
+        synchronous: synchronous.map(str::to_owned).collect(),
+        automatic: Setting::read(&info.data).unwrap_or_default(),
+        name: info.name,
+        id: info.id,
+        active: replication.active_cluster_name,
+        failover_version: described.failover_version,
+        clusters: replication
+            .clusters
+            .into_iter()
+            .map(|one| one.cluster_name)
+            .collect(),
+    })
+}

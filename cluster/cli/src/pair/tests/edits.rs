@@ -1,0 +1,250 @@
+//! Which edits are refused, and which actions follow from the others.
+
+use namespaces_keys::{Policy, Setting};
+use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
+
+use super::{WITH_TEMPORAL, described};
+use crate::pair::{
+    action::Change,
+    description::Description,
+    guard::{Departure, Edit},
+    observed::{Cluster, Observed, Replica},
+    plan,
+};
+
+const NEW_WEST: (&str, &str) = (".com/west", ".com/empty");
+const NEW_EAST: (&str, &str) = ("meridian.db", "empty.db");
+
+fn record(name: &str) -> ClusterMetadata {
+    ClusterMetadata {
+        cluster_id: name.to_owned(),
+        cluster_address: format!("{name}.example.com:7233"),
+        ..Default::default()
+    }
+}
+
+/// The example pair, armed, with west active.
+fn armed() -> Observed {
+    let both = vec!["west".to_owned(), "east".to_owned()];
+    let orders = Replica {
+        name: "orders".to_owned(),
+        id: "1".to_owned(),
+        active: "west".to_owned(),
+        failover_version: 1,
+        clusters: both.clone(),
+        synchronous: both,
+        automatic: Setting::On(Policy::default()),
+    };
+    let clusters = [("west", "east"), ("east", "west")].map(|(name, peer)| {
+        let cluster = Cluster {
+            own: record(name),
+            peers: [(peer.to_owned(), record(peer))].into(),
+            replicas: [("orders".to_owned(), orders.clone())].into(),
+            hosts: None,
+        };
+        (name.to_owned(), cluster)
+    });
+    Observed {
+        clusters: clusters.into(),
+        ..Observed::default()
+    }
+}
+
+fn site<'a>(observed: &'a mut Observed, name: &str) -> &'a mut Cluster {
+    observed.clusters.get_mut(name).unwrap()
+}
+
+fn orders<'a>(observed: &'a mut Observed, name: &str) -> &'a mut Replica {
+    site(observed, name).replicas.get_mut("orders").unwrap()
+}
+
+fn take_over(observed: &mut Observed) {
+    orders(observed, "east").active = "east".to_owned();
+    orders(observed, "east").failover_version = 2;
+}
+
+fn planned(description: &Description, observed: &Observed) -> Vec<String> {
+    plan::actions(description, observed)
+        .unwrap()
+        .iter()
+        .map(ToString::to_string)
+        .collect()
+}
+
+fn edit<'a>(before: &'a Description, after: &'a Description) -> Edit<'a> {
+    Edit {
+        before,
+        after,
+        leaving: Vec::new(),
+        keeping_data: &[],
+    }
+}
+
+#[track_caller]
+fn assert_refused<T: std::fmt::Debug>(result: anyhow::Result<T>, expected: &str) {
+    let error = result.unwrap_err().to_string();
+    assert!(error.contains(expected), "{error}");
+}
+
+#[test]
+fn a_failover_and_a_suspension_are_not_undone() {
+    let mut observed = armed();
+    take_over(&mut observed);
+    orders(&mut observed, "east").automatic = Setting::On(Policy {
+        from: 99,
+        ..Policy::default()
+    });
+    assert!(planned(&described(&[]), &observed).is_empty());
+}
+
+#[test]
+fn an_empty_site_is_connected_only_after_the_other_has_taken_over() {
+    let mut observed = armed();
+    *site(&mut observed, "west") = Cluster::default();
+    assert_refused(
+        plan::actions(&described(&[]), &observed),
+        "east has the only copy",
+    );
+    take_over(&mut observed);
+    assert_eq!(
+        planned(&described(&[]), &observed),
+        [
+            "connect east to west at west.example.com:7233",
+            "connect west to east at east.example.com:7233"
+        ]
+    );
+    // East's record of west was paused.
+    let first = plan::actions(&described(&[]), &observed).unwrap().remove(0);
+    assert!(matches!(first.change, Change::Connect { request, .. } if !request.enable_replication));
+}
+
+#[test]
+fn a_namespace_is_not_registered_again_while_a_site_is_silent() {
+    let mut observed = armed();
+    *site(&mut observed, "west") = Cluster::default();
+    observed.clusters.remove("east");
+    assert!(planned(&described(&[]), &observed).is_empty());
+}
+
+#[test]
+fn temporal_leaves_after_the_handover_and_after_the_second_site_has_joined() {
+    let leaving = described(&[WITH_TEMPORAL, ("= true", "= false")]);
+    let mut observed = armed();
+    site(&mut observed, "east").replicas.clear();
+    site(&mut observed, "west")
+        .peers
+        .insert("active".to_owned(), record("active"));
+    *orders(&mut observed, "west") = Replica {
+        name: "orders".to_owned(),
+        active: "active".to_owned(),
+        clusters: vec!["active".to_owned(), "west".to_owned()],
+        ..Replica::default()
+    };
+    assert!(planned(&leaving, &observed).is_empty());
+    orders(&mut observed, "west").active = "west".to_owned();
+    assert!(planned(&described(&[WITH_TEMPORAL]), &observed).is_empty());
+    assert_eq!(
+        planned(&leaving, &observed),
+        [
+            "replicate orders to east",
+            "stop replicating orders to active",
+            "remove cluster active from west",
+            "make orders synchronous",
+            "turn on automatic failover of orders",
+        ]
+    );
+}
+
+#[test]
+fn only_one_site_gives_up_its_database_at_a_time() {
+    let before = described(&[]);
+    let west = described(&[NEW_WEST]);
+    assert_eq!(
+        edit(&before, &west).departure().unwrap(),
+        Some(Departure::NewDatabase("west"))
+    );
+    let both = described(&[NEW_WEST, NEW_EAST]);
+    assert_refused(edit(&before, &both).departure(), "one site at a time");
+    let unfinished = Edit {
+        leaving: vec!["west".to_owned()],
+        ..edit(&west, &both)
+    };
+    assert_refused(unfinished.departure(), "one site at a time");
+    let moved = ["west".to_owned()];
+    assert_eq!(
+        Edit {
+            keeping_data: &moved,
+            ..edit(&before, &west)
+        }
+        .departure()
+        .unwrap(),
+        None
+    );
+}
+
+#[test]
+fn a_site_departs_exactly_when_it_would_lose_its_data() {
+    let before = described(&[]);
+    let departs = |change| {
+        edit(&before, &described(&[change]))
+            .departure()
+            .map(|site| site.is_some())
+    };
+    assert!(!departs(("meridian@", "other@")).unwrap());
+    assert!(!departs(("\"west.example.com", "\"new.example.com")).unwrap());
+    // East has SQLite.
+    assert!(departs(("\"east.example.com", "\"new.example.com")).unwrap());
+    assert_refused(
+        departs(("shards = 16", "shards = 32")),
+        "new, empty database",
+    );
+    assert_refused(departs(("\"east\"", "'north'")), "must stay with east");
+    assert_refused(departs(("= 100", "= 10")), "cannot change");
+}
+
+#[test]
+fn a_site_departs_only_if_the_other_has_and_serves_all_its_namespaces() {
+    let pair = described(&[]);
+    let east_departs = |change: fn(&mut Observed)| {
+        let mut observed = armed();
+        change(&mut observed);
+        edit(&pair, &pair)
+            .handed_over("east", &observed)
+            .map(|all| all.len())
+    };
+    assert_eq!(east_departs(|_| {}).unwrap(), 1);
+    assert_eq!(
+        east_departs(|o| drop(o.clusters.remove("east"))).unwrap(),
+        1
+    );
+    assert_refused(
+        east_departs(|o| drop(o.clusters.remove("west"))),
+        "west does not respond",
+    );
+    // West has not learned of the takeover.
+    assert_refused(east_departs(take_over), "orders is active in east");
+    assert_refused(
+        east_departs(|o| orders(o, "west").id.push('0')),
+        "west does not have",
+    );
+    let lose_both = |observed: &mut Observed| {
+        observed.clusters.remove("east");
+        site(observed, "west").replicas.clear();
+    };
+    assert_refused(east_departs(lose_both), "west does not have");
+}
+
+#[test]
+fn a_witness_in_use_is_not_removed() {
+    let before = described(&[]);
+    let after = described(&[("witness =", "#"), ("\"automatic\"", "'synchronous'")]);
+    let mut observed = armed();
+    assert_refused(
+        edit(&before, &after).check_dropped_links(&observed),
+        "still uses the witness",
+    );
+    orders(&mut observed, "west").automatic = Setting::Off;
+    edit(&before, &after)
+        .check_dropped_links(&observed)
+        .unwrap();
+}
