@@ -103,6 +103,8 @@ need_shell_tools() { { command -v curl && command -v jq && command -v pgrep; } >
 
 need_python() { pip_install -r scenarios/python/requirements.txt; }
 
+need_deploy_packages() { pip_install -r scenarios/deploy/requirements.txt; }
+
 need_style_tools() {
   pip_install -r scenarios/console/requirements.txt -r scenarios/deploy/requirements.txt \
     -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1

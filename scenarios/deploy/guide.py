@@ -14,7 +14,7 @@ from pathlib import Path
 from harness import LOGS, MERIDIAN, ROOT, get, meridian, run, sandbox, wait_for
 from hosts import BRIDGE, SUBNET, Host, Network
 from page import Page, blocks
-from stores import postgres_server
+from stores import Postgres, postgres_server
 
 GUIDE = ROOT / "docs/guides/connect-clusters.md"
 COMMANDS_MAX = 6
@@ -48,7 +48,7 @@ def run_workflows_as_client(pair: Path, host: str) -> None:
     meridian(f"bench --address {host}:7233 -n orders {certificate(pair, 'client')} {load}")
 
 
-def create_databases(network: Network) -> None:
+def create_databases(network: Network) -> Postgres:
     folder = network.box.folder
     database = network.box.stack.enter_context(postgres_server(folder, 5432, f"-c listen_addresses=127.0.0.1,{BRIDGE}"))
     for name in ("west", "east"):
@@ -58,6 +58,7 @@ def create_databases(network: Network) -> None:
         rules.write(f"host all all {SUBNET}.0/24 scram-sha-256\n")
     statements = f"ALTER ROLE meridian PASSWORD $p${PASSWORD}$p$; SELECT pg_reload_conf()"
     run(database.programs / "psql", "-h", "127.0.0.1", "-U", "meridian", "-c", statements, "west")
+    return database
 
 
 def follow_guide(network: Network) -> None:
@@ -201,14 +202,12 @@ def check_witness_and_balancer(network: Network) -> None:
     assert len(secrets) == 6 and all((pair / name).stat().st_mode & 0o077 == 0 for name in secrets), secrets
     servers = [host.start(pair / name / "start.sh") for host, name in ((east, "east"), (north, "north"), (third, "witness"))]
     third.start("env", f"ADMIN_SOCKET={third.home}/admin.sock", "haproxy", "-f", pair / "haproxy.cfg")
-    meridian(f"pair connect {profile(pair, 'east')} --also-profile north")
+    meridian(f"pair apply --dir {pair}")
     run_workflows_as_client(pair, third.address)
     # The worker has polled only the active cluster.
     preflight = f"preflight -n orders --to north {profile(pair, 'north')}"
     wait_for("no worker is expected at north", lambda: "declared to follow" in meridian(preflight))
     require_failure(f"namespace list --address {third.address}:7230 {certificate(pair, 'client')}", 4, "certificate")
-    meridian(f"namespace update --durability sync {profile(pair, 'east')}")
-    meridian(f"auto enable -n orders {profile(pair, 'east')}")
     servers[0].kill()
     wait_for("north takes over", lambda: get(f"http://{north.address}:9090/health/active?namespace=orders"))
     wait_for("the balancer follows", lambda: meridian(f"namespace describe {profile(pair, 'north')} --address {third.address}:7233"))

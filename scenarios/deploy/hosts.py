@@ -4,7 +4,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from harness import MERIDIAN, Sandbox, run, wait_for
+from harness import LOGS, MERIDIAN, Sandbox, run, wait_for
 
 SUBNET = "10.76.0"
 # The address of the check itself, and of its databases.
@@ -12,7 +12,7 @@ BRIDGE = f"{SUBNET}.254"
 
 # These replace the transport of ssh and scp, in the forms that the guide uses.
 SSH = """#!/bin/sh
-cd "$HOSTS/$1" && exec nsenter --net --target "$(cat "$HOSTS/$1.pid")" sh -c "$2"
+cd "$HOSTS/$1" && HOME=$PWD exec nsenter --net --target "$(cat "$HOSTS/$1.pid")" sh -c "$2"
 """
 SCP = """#!/bin/sh
 exec cp "$1" "$2" "$HOSTS/${3%:}/"
@@ -45,7 +45,8 @@ class Network:
         for name, script in (("ssh", SSH), ("scp", SCP)):
             box.write(f"bin/{name}", script).chmod(0o755)
         (box.folder / "bin/meridian").symlink_to(MERIDIAN)
-        self.env = {"PATH": f"{box.folder}/bin:{os.environ['PATH']}", "HOSTS": str(box.folder / "hosts")}
+        (box.folder / "bin/systemctl").symlink_to(Path(__file__).resolve().with_name("systemctl.sh"))
+        self.env = {"PATH": f"{box.folder}/bin:{os.environ['PATH']}", "HOSTS": str(box.folder / "hosts"), "LOGS": str(LOGS)}
         self.names = box.write("names", "127.0.0.1 localhost\n")
         box.mount(self.names, Path("/etc/hosts"))
         box.mount(box.write("resolv.conf", "nameserver 127.0.0.1\n"), Path("/etc/resolv.conf"))
@@ -53,7 +54,7 @@ class Network:
 
     def add_host(self, name: str) -> Host:
         self.count += 1
-        host = Host(self, name, self.count)
+        host = Host(self, name, 10 + self.count)
         self.add_name(name, host.address)
         return host
 

@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+from guide import require_failure
 from harness import DEPLOY, meridian, sandbox, switch_over, wait_for
 from kube import Kubernetes
 from stores import postgres_server
@@ -36,9 +37,10 @@ def main() -> None:
             database.create(name)
             install(kube, name, pair / name)
         profile = f"--config-file {pair}/temporal.toml --profile"
-        meridian(f"pair connect {profile} west --also-profile east")
+        meridian(f"pair apply --dir {pair}")
         switch_over(lambda command: meridian(f"{command} {profile} west"), "orders")
         meridian(f"pair connect {profile} west --also-profile east")
+        require_failure(f"pair rotate --dir {pair}", 5, f"kubectl apply -f {pair}/west/secrets.json")
 
 
 if __name__ == "__main__":

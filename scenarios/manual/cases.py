@@ -20,13 +20,11 @@ from pair import Cluster, Pair
 from processes import TIMEOUT, require, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
-SAMPLE = ROOT / "docs/samples/two-clusters"
 # Without the background resync, only the commands of the page can repair the standby.
 NO_RESYNC = {"worker.resyncRunsPerSecond": 0}
 
 
-def tutorial(page: Page, pair: Pair) -> None:
-    west, east = pair.west, pair.east
+def tutorial(page: Page, west: Cluster, east: Cluster) -> None:
     page.run("Start two clusters")
     east.require_active("west")
     page.run("Run a workflow")
@@ -48,7 +46,7 @@ def tutorial(page: Page, pair: Pair) -> None:
 
 def switchover(page: Page, pair: Pair) -> None:
     west, east = pair.west, pair.east
-    pair.up()
+    pair.up(automatic=True)
     pair.worker(east)
     west.start_order("open")
     west.wait_until_replicated()
@@ -184,10 +182,7 @@ def standby_down(page: Page, pair: Pair) -> None:
 
 def after_automatic_failover(page: Page, pair: Pair) -> None:
     west, east = pair.west, pair.east
-    pair.up(flags=["--witness"])
-    wait_for("failover is armed", lambda: east.command("auto", "status").returncode == 0)
-    # `up --witness` sets no minimum interval, and the page describes the default one.
-    west.cli("auto", "enable")
+    pair.up(automatic=True)
     west.start_order("before")
     pair.kill(west)
     wait_for(
@@ -229,7 +224,7 @@ def queued_workflows(cluster: Cluster) -> set[str]:
 @contextlib.contextmanager
 def damaged_run(pair: Pair, order: str) -> Iterator[None]:
     """Makes a run unreadable in east, so that its next signal becomes a dead letter. Fixes the run on exit."""
-    database = pair.folder / "data/east.db"
+    database = pair.east.folder / "meridian.db"
     run_id = pair.west.start_order(order)
     pair.west.wait_until_replicated()
     pair.kill(pair.east)
@@ -263,20 +258,31 @@ def dead_letters(page: Page, pair: Pair) -> None:
     east.wait_until_completed("order-1", "order-2")
 
 
+def back_up(pair: Pair, name: str) -> None:
+    for cluster in (pair.west, pair.east):
+        pair.run("meridian", "backup", "--config", "meridian.yaml", "--to", name, folder=cluster.folder)
+
+
+def copy_database(source: Path, target: Path) -> None:
+    target.mkdir(exist_ok=True)
+    for file in target.glob("meridian.db*"):
+        file.unlink()
+    for file in source.glob("meridian.db*"):
+        shutil.copy(file, target)
+
+
 def restored_database(page: Page, pair: Pair) -> None:
     west, east = pair.west, pair.east
     pair.up(NO_RESYNC)
-    shutil.copy(SAMPLE / "west.yaml", pair.folder)
-    (pair.folder / "certs").symlink_to("data/certs")
     west.start_order("before-backup")
-    pair.run("meridian", "backup", "--data", "data", "--to", "backup")
+    back_up(pair, "backup")
     west.start_order("after-backup")
     west.wait_until_replicated()
-    pair.run("meridian", "backup", "--data", "data", "--to", "newer")
+    back_up(pair, "newer")
     pair.kill(west)
 
     page.run("Restore and declare")
-    declared = shutil.copytree(pair.folder / "data", pair.folder / "declared", ignore=shutil.ignore_patterns("east*"))
+    copy_database(west.folder, west.folder / "declared")
     pair.restart(west)
     require(west.namespace()["replication_state"] == "handover", "the restored cluster does not pause writes")
     page.run("Recover from a peer")
@@ -287,11 +293,8 @@ def restored_database(page: Page, pair: Pair) -> None:
     # Both clusters are restored, and the one that becomes active has the older backup.
     pair.kill(west)
     pair.kill(east)
-    for name, backup in (("west", "newer"), ("east", "backup")):
-        for file in pair.folder.glob(f"data/{name}.db*"):
-            file.unlink()
-        for file in pair.folder.glob(f"{backup}/{name}.db*"):
-            shutil.copy(file, pair.folder / "data")
+    copy_database(west.folder / "newer", west.folder)
+    copy_database(east.folder / "backup", east.folder)
     pair.restart(west)
     pair.restart(east)
     page.run("If both clusters were restored")
@@ -300,9 +303,7 @@ def restored_database(page: Page, pair: Pair) -> None:
     # The first restore again, this time with east lost.
     pair.kill(west)
     pair.kill(east)
-    for file in pair.folder.glob("data/west.db*"):
-        file.unlink()
-    shutil.copytree(declared, pair.folder / "data", dirs_exist_ok=True)
+    copy_database(west.folder / "declared", west.folder)
     pair.restart(west)
     west.cli("namespace", "failover", "--to", "west", exit_code=3)
     page.run("If no peer is left")
@@ -365,17 +366,15 @@ def overload(page: Page, pair: Pair) -> None:
         require("RPS_LIMIT" not in neighbour, "the rate limit applies to another namespace")
         require(neighbour.count("ADMITTED") > 15, f"the other namespace is still starved: {neighbour}")
         for command in ("start", "pay"):
-            pair.run("python", "orders.py", west.address, command, "order-1")
+            pair.run("python", "secured.py", west.address, command, "order-1")
     west.wait_until_completed("order-1")
 
 
-Scenario = Callable[[Page, Pair], None]
-
 # These pages start their own servers, on the default ports.
-STANDALONE: dict[str, Scenario] = {
+STANDALONE: dict[str, Callable[[Page, Cluster, Cluster], None]] = {
     "docs/tutorial.md": tutorial,
 }
-RUNBOOKS: dict[str, Scenario] = {
+RUNBOOKS: dict[str, Callable[[Page, Pair], None]] = {
     "docs/runbooks/restored-database.md": restored_database,
     "docs/runbooks/dead-letters.md": dead_letters,
     "docs/runbooks/rejoin.md": rejoin,

@@ -62,10 +62,12 @@ class Page:
         env: Mapping[str, str],
         progress: Callable[[str], None],
         shell: Sequence[str] = ("bash",),
+        timeout: float = TIMEOUT,
     ) -> None:
         self.remaining = blocks(path)
         require(any(block.file is None for block in self.remaining), "the page has no `sh` block")
         self._folder = folder
+        self._timeout = timeout
         self._log = folder / "shell.log"
         self._progress = progress
         self._exit_codes, self._report_fd = os.pipe()
@@ -101,8 +103,8 @@ class Page:
         report = f"echo returned $? >&{self._report_fd}"
         # `&&` suspends `set -e`, so it is used only where the block is a single command.
         self._send(f"{command} && :; {report}" if block.exit_code else f"{command}; {report}")
-        if not select.select([self._exit_codes], [], [], TIMEOUT)[0]:
-            raise Failure(f"line {block.line}: the block did not finish within {TIMEOUT} s:\n{block.text}")
+        if not select.select([self._exit_codes], [], [], self._timeout)[0]:
+            raise Failure(f"line {block.line}: the block did not finish within {self._timeout} s:\n{block.text}")
         outcome = os.read(self._exit_codes, 64).decode().strip()
         require(
             outcome == f"returned {block.exit_code}",

@@ -1,12 +1,12 @@
 """Real clusters: their CLI, their HTTP API and their processes."""
 
 import json
-import os
-import signal
+import shutil
+import ssl
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -14,24 +14,23 @@ from typing import Any
 import processes
 from processes import TIMEOUT, Failure, require, wait_for
 
-# Port offsets of `meridian up`.
-EAST_OFFSET, PEER_OFFSET, HTTP_OFFSET = 100, 3, 10
-METRICS_OFFSET = 20
-
-# The clusters are on loopback, so a configured proxy must not be used.
-_http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+PORT = 7233
+HTTP_OFFSET = 10
 
 
 @dataclass
 class Cluster:
     name: str
+    ip: str
     port: int
     folder: Path
     env: Mapping[str, str]
+    # None for the tutorial's clusters.
+    tls: ssl.SSLContext | None = None
 
     @property
     def address(self) -> str:
-        return f"127.0.0.1:{self.port}"
+        return f"{self.ip}:{self.port}"
 
     def command(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         line = ["meridian", *arguments, "--address", self.address, "--output", "json"]
@@ -69,15 +68,17 @@ class Cluster:
         require(found["checked_runs"] >= runs, f"{self.name} compared {found['checked_runs']} runs, not {runs}")
 
     def set_link(self, peer: "Cluster", *flags: str) -> None:
-        self.cli("cluster", "upsert", "--frontend-address", f"127.0.0.1:{peer.port + PEER_OFFSET}", *flags)
+        self.cli("cluster", "upsert", "--frontend-address", peer.address, *flags)
 
     def http(self, path: str, body: object = None) -> tuple[int, Any]:
         """Sends a GET, or a POST if there is a body. Returns the status and the JSON response."""
-        url = f"http://127.0.0.1:{self.port + HTTP_OFFSET}/namespaces/{path}"
+        url = f"{'https' if self.tls else 'http'}://{self.ip}:{self.port + HTTP_OFFSET}/namespaces/{path}"
+        # The clusters are on loopback, so a configured proxy must not be used.
+        client = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self.tls))
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
         try:
-            with _http.open(request, timeout=TIMEOUT) as response:
+            with client.open(request, timeout=TIMEOUT) as response:
                 return response.status, json.load(response)
         except urllib.error.HTTPError as error:
             with error:
@@ -115,68 +116,79 @@ class Cluster:
 
 
 class Pair:
-    """The clusters of `meridian up --processes`, and the workers that run the tutorial's workflow."""
+    """A pair from `meridian pair init`, and the workers that run the tutorial's workflow.
 
-    def __init__(self, folder: Path, env: Mapping[str, str], port: int) -> None:
+    Each process has a loopback address in `subnet`. `folder` is west's, so a page's shell is on west's host.
+    """
+
+    def __init__(self, folder: Path, env: Mapping[str, str], subnet: str) -> None:
         self.folder = folder
-        self.west = Cluster("west", port, folder, env)
-        self.east = Cluster("east", port + EAST_OFFSET, folder, env)
-        self.metrics_port = port + METRICS_OFFSET
-        self._env = env
+        self.directory = folder / "pair"
+        self.env = {**env, "TEMPORAL_CONFIG_FILE": f"{self.directory}/temporal.toml", "TEMPORAL_PROFILE": "west"}
+        self.west = Cluster("west", f"{subnet}.1", PORT, folder, self.env)
+        self.east = Cluster("east", f"{subnet}.2", PORT, folder / "east", self.env)
+        self._witness = f"{subnet}.3"
         self._started: list[subprocess.Popen[bytes]] = []
-        self._pids: dict[str, int] = {}
-        self._flags: Sequence[str] = ()
+        self._servers: dict[str, subprocess.Popen[bytes]] = {}
 
-    def up(self, settings: Mapping[str, object] | None = None, flags: Sequence[str] = ()) -> None:
-        """Starts both clusters. `flags` go to `meridian up`, also when a cluster restarts."""
-        self._flags = flags
-        lines = [f"{key}:\n  - value: {json.dumps(value)}\n" for key, value in (settings or {}).items()]
-        (self.folder / "settings.yaml").write_text("".join(lines))
-        parent = self._serve(self.east, "--processes")
+    def up(self, settings: Mapping[str, object] | None = None, *, automatic: bool = False) -> None:
+        """Generates and starts the pair, and waits until the namespace `default` is protected."""
+        sites = [f"--site={cluster.name}={cluster.ip}" for cluster in (self.west, self.east)]
+        self.run("meridian", "pair", "init", "--shards=4", *sites, *([f"--witness={self._witness}"] if automatic else []))
+        tls = ssl.create_default_context(cafile=self.directory / "operator/ca.pem")
+        tls.load_cert_chain(self.directory / "operator/operator.pem", self.directory / "operator/operator.key")
+        if automatic:
+            script = self.directory / "witness/start.sh"
+            script.write_text(script.read_text().replace("0.0.0.0", self._witness))
+            self._start([str(script)], "servers.log")
         for cluster in (self.west, self.east):
-            child = subprocess.check_output(["pgrep", "-P", str(parent), "-f", f"only {cluster.name}"])
-            self._pids[cluster.name] = int(child)
-
-        def connected(cluster: Cluster) -> bool:
-            remotes = cluster.cli("replication", "status", "--streams-only")["remotes"]
-            return bool(remotes) and remotes[0]["connected_shards"] == remotes[0]["shards"]
-
-        wait_for("the streams are connected", lambda: connected(self.west) and connected(self.east))
+            cluster.tls = tls
+            self._install(cluster, settings or {})
+            self._serve(cluster)
+        self.run("meridian", "pair", "apply")
 
     def kill(self, cluster: Cluster) -> None:
-        os.kill(self._pids.pop(cluster.name), signal.SIGKILL)
-        ports = [cluster.port + offset for offset in (0, PEER_OFFSET, HTTP_OFFSET)]
-        wait_for(f"{cluster.name} is dead", lambda: not any(map(processes.is_listening, ports)))
+        server = self._servers.pop(cluster.name)
+        server.kill()
+        server.wait()
 
     def restart(self, cluster: Cluster) -> None:
-        self._pids[cluster.name] = self._serve(cluster, "--only", cluster.name)
+        server = self._serve(cluster)
+
+        def serves() -> bool:
+            if server.poll() is not None:
+                raise Failure(f"{cluster.name} exited with {server.returncode}")
+            return cluster.has_namespace()
+
+        wait_for(f"{cluster.name} serves", serves)
 
     def worker(self, cluster: Cluster) -> None:
-        self._start(["python", "orders.py", cluster.address, "work"], "workers.log")
+        self._start(["python", "secured.py", cluster.address, "work"], "workers.log")
 
-    def run(self, *command: str) -> None:
+    def run(self, *command: str, folder: Path | None = None) -> None:
         done = subprocess.run(
-            command, cwd=self.folder, env=self._env, capture_output=True, text=True, timeout=TIMEOUT, check=False
+            command, cwd=folder or self.folder, env=self.env, capture_output=True, text=True, timeout=TIMEOUT, check=False
         )
-        require(done.returncode == 0, f"`{' '.join(command)}` exited with {done.returncode}:\n{done.stderr}")
+        require(done.returncode == 0, f"`{' '.join(command)}` exited with {done.returncode}:\n{done.stdout}{done.stderr}")
 
     def close(self) -> None:
         for process in self._started:
             processes.stop(process)
 
-    def _serve(self, cluster: Cluster, *mode: str) -> int:
-        ports = ["--port-base", str(self.west.port), "--metrics-port", str(self.metrics_port)]
-        command = ["meridian", "up", *mode, *self._flags, *ports, "--settings", "settings.yaml"]
-        server = self._start(command, "servers.log")
+    def _install(self, cluster: Cluster, settings: Mapping[str, object]) -> None:
+        """Changes only the listen addresses, because the sites share a machine."""
+        files = self.directory / cluster.name
+        internal = "".join(f"  {service}: {{ rpc: {{ bindOnIP: 0.0.0.0 }} }}\n" for service in ("history", "matching", "worker"))
+        config = (files / "meridian.yaml").read_text().replace("\nservices:\n", f"\nservices:\n{internal}")
+        (files / "meridian.yaml").write_text(config.replace("0.0.0.0", cluster.ip).replace("127.0.0.1", cluster.ip))
+        with (files / "settings.yaml").open("a") as lines:
+            lines.writelines(f"{key}:\n  - value: {json.dumps(value)}\n" for key, value in settings.items())
+        shutil.copytree(files, cluster.folder, dirs_exist_ok=True)
 
-        def serves() -> bool:
-            if server.poll() is not None:
-                raise Failure(f"`meridian up {' '.join(mode)}` exited with {server.returncode}")
-            return cluster.has_namespace()
-
-        wait_for(f"{cluster.name} serves", serves)
-        return server.pid
+    def _serve(self, cluster: Cluster) -> subprocess.Popen[bytes]:
+        self._servers[cluster.name] = self._start([str(cluster.folder / "start.sh")], "servers.log")
+        return self._servers[cluster.name]
 
     def _start(self, command: list[str], log: str) -> subprocess.Popen[bytes]:
-        self._started.append(processes.start(command, self.folder, self._env, log))
+        self._started.append(processes.start(command, self.folder, self.env, log))
         return self._started[-1]

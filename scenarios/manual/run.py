@@ -21,12 +21,11 @@ from types import FrameType
 import processes
 from cases import ROOT, RUNBOOKS, STANDALONE
 from page import Page, blocks
-from pair import EAST_OFFSET, Pair
+from pair import PORT, Cluster, Pair
 from processes import Failure
 
-DEFAULT_PORT = 7233
-# A pair uses the first 22 ports from its base, and from the base plus EAST_OFFSET. Four pairs interleave in 200 ports.
-PAIR_PORTS, PAIRS_PER_GROUP = 25, 4
+# In `meridian up`.
+EAST_PORT = PORT + 100
 TOOLS = ["bash", "curl", "jq", "pgrep"]
 LOG_LINES = 30
 STARTED = time.monotonic()
@@ -47,38 +46,43 @@ def environment(work: Path, binary: Path) -> dict[str, str]:
     (tools / "python").chmod(0o755)
     env = {name: value for name, value in os.environ.items() if not name.startswith("TEMPORAL_")}
     env["TEMPORAL_CONFIG_FILE"] = os.devnull
-    return {**env, "PATH": f"{tools}{os.pathsep}{env['PATH']}", "no_proxy": "127.0.0.1,localhost"}
+    return {**env, "PATH": f"{tools}{os.pathsep}{env['PATH']}", "no_proxy": "*"}
 
 
-def execute(name: str, folder: Path, env: dict[str, str], port_base: int) -> None:
-    if name in STANDALONE:
-        pair = Pair(folder, env, DEFAULT_PORT)
-        processes.require_free([pair.west.port, pair.east.port])
-    else:
-        group, slot = divmod(list(RUNBOOKS).index(name), PAIRS_PER_GROUP)
-        pair = Pair(folder, env, port_base + 2 * EAST_OFFSET * group + PAIR_PORTS * slot)
-        processes.require_free([pair.west.port, pair.east.port, pair.metrics_port])
-        env = {**env, "WEST": pair.west.address, "EAST": pair.east.address, "METRICS": f"127.0.0.1:{pair.metrics_port}"}
-        for block in blocks(ROOT / "docs/tutorial.md"):
-            if block.file:
-                (folder / block.file).write_text(block.text)
+def execute(name: str, folder: Path, env: dict[str, str], network: int) -> None:
     with contextlib.ExitStack() as stack:
-        stack.callback(pair.close)
-        page = Page(ROOT / name, folder, env, lambda section: report(f"{name}: {section}"))
-        stack.callback(page.close)
-        (STANDALONE | RUNBOOKS)[name](page, pair)
+
+        def open_page(variables: dict[str, str]) -> Page:
+            page = Page(ROOT / name, folder, variables, lambda section: report(f"{name}: {section}"))
+            stack.callback(page.close)
+            return page
+
+        if name in STANDALONE:
+            processes.require_free([PORT, EAST_PORT])
+            page = open_page(env)
+            STANDALONE[name](page, Cluster("west", "127.0.0.1", PORT, folder, env), Cluster("east", "127.0.0.1", EAST_PORT, folder, env))
+        else:
+            # A server that this run did not start has no certificate from the pair's CA, so no command reaches it.
+            pair = Pair(folder, env, f"127.{network}.{list(RUNBOOKS).index(name)}")
+            stack.callback(pair.close)
+            shutil.copy(Path(__file__).with_name("secured.py"), folder)
+            for block in blocks(ROOT / "docs/tutorial.md"):
+                if block.file:
+                    (folder / block.file).write_text(block.text)
+            page = open_page({**pair.env, "WEST": pair.west.address, "EAST": pair.east.address, "METRICS": f"{pair.west.ip}:9090"})
+            RUNBOOKS[name](page, pair)
         skipped = [block.line for block in page.remaining]
         processes.require(not skipped, f"the scenario did not execute the blocks at lines {skipped}")
 
 
-def passes(name: str, work: Path, env: dict[str, str], port_base: int) -> bool:
-    if name not in STANDALONE | RUNBOOKS:
+def passes(name: str, work: Path, env: dict[str, str], network: int) -> bool:
+    if name not in [*STANDALONE, *RUNBOOKS]:
         report(f"FAILED {name}: the page has no scenario in cases.py")
         return False
     folder = work / Path(name).stem
     folder.mkdir()
     try:
-        execute(name, folder, env, port_base)
+        execute(name, folder, env, network)
     except Exception as error:  # noqa: BLE001 - one failing page must not hide the results of the others
         lines = [f"FAILED {name}: {error if isinstance(error, Failure) else traceback.format_exc()}"]
         for log in sorted(folder.glob("*.log")):
@@ -108,7 +112,7 @@ def interrupt(number: int, _frame: FrameType | None) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("pages", nargs="*", metavar="PAGE", help="a path or a name such as `rejoin`; default: all")
-    parser.add_argument("--port-base", type=int, default=31000, help="first of 600 ports for the runbooks")
+    parser.add_argument("--network", type=int, default=31, metavar="N", help="the runbooks use the addresses 127.N.0.0/16")
     parser.add_argument("--jobs", type=int, default=2, choices=range(1, 9), help="runbooks to run concurrently")
     parser.add_argument("--keep", action="store_true", help="keep logs and databases also when all pages pass")
     args = parser.parse_args()
@@ -125,9 +129,9 @@ def main() -> int:
 
     work = Path(tempfile.mkdtemp(prefix="meridian-manual-"))
     env = environment(work, Path(binary).resolve())
-    with ThreadPoolExecutor(1) as default_ports, ThreadPoolExecutor(args.jobs) as own_ports:
+    with ThreadPoolExecutor(1) as default_address, ThreadPoolExecutor(args.jobs) as own_addresses:
         runs = [
-            (default_ports if page in STANDALONE else own_ports).submit(passes, page, work, env, args.port_base)
+            (default_address if page in STANDALONE else own_addresses).submit(passes, page, work, env, args.network)
             for page in pages
         ]
     failed = sum(not run.result() for run in runs)
