@@ -5,6 +5,7 @@ pub mod activity;
 pub mod admin;
 pub mod batch;
 pub mod cancel;
+pub mod check_task;
 pub mod child;
 pub mod context_metadata;
 pub mod delete;

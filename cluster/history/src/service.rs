@@ -147,6 +147,7 @@ serve! {
         api::operate_activities::operate;
     record_workflow_task_started(RecordWorkflowTaskStartedRequest) -> public::PollWorkflowTaskQueueResponse,
         api::workflow_task::started;
+    check_task(CheckTaskRequest) -> Empty, api::check_task::check_task;
     record_activity_task_started(RecordActivityTaskStartedRequest) -> public::PollActivityTaskQueueResponse,
         api::activity::started;
     record_child_execution_completed(RecordChildExecutionCompletedRequest) -> Empty,

@@ -9,21 +9,16 @@ use std::{
 use bytes::Bytes;
 use cluster_rpc::status;
 use cluster_runtime::{TaskKind, Tasks};
-use proto_ids::{RangeId, TaskId};
 use proto_messages::Wire;
 use proto_messages::meridian::matching::v1::AddTaskRequest;
 use schema_store::{
     StoreError,
-    task_queue::{BacklogAppend, BacklogTask, TaskQueueStore},
+    task_queue::{BacklogAppend, BacklogTask, Position, TaskQueueStore},
 };
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
-use crate::{
-    engine::Engine,
-    queue::Queue,
-    task::{Origin, Waiting},
-};
+use crate::{engine::Engine, matcher::Place, queue::Queue};
 
 /// Tasks in one transaction at most.
 const BATCH: usize = 256;
@@ -33,6 +28,7 @@ const WAITING: usize = 4_096;
 struct Append {
     queue: Arc<Queue>,
     request: AddTaskRequest,
+    held_at: Option<Place>,
     done: oneshot::Sender<Result<(), Status>>,
 }
 
@@ -50,11 +46,12 @@ impl Backlog {
         (Self(senders), receivers)
     }
 
-    /// Returns once the task is durable.
+    /// Returns once the task is durable. `held_at` is its place if it was held for a poller first.
     pub(crate) async fn append(
         &self,
         queue: Arc<Queue>,
         request: AddTaskRequest,
+        held_at: Option<Place>,
     ) -> Result<(), Status> {
         let mut hasher = DefaultHasher::new();
         queue.key.hash(&mut hasher);
@@ -63,6 +60,7 @@ impl Backlog {
         let append = Append {
             queue,
             request,
+            held_at,
             done,
         };
         let stopping = || status::unavailable("matching is shutting down");
@@ -97,15 +95,14 @@ async fn run(receiver: &mut BacklogReceiver, store: Arc<dyn TaskQueueStore>, eng
 
 struct Numbered {
     append: Append,
-    range: RangeId,
-    id: TaskId,
+    position: Position,
     data: Bytes,
 }
 
 fn number(appends: Vec<Append>, engine: &Weak<Engine>) -> Vec<Numbered> {
     let mut numbered = Vec::with_capacity(appends.len());
     for append in appends {
-        let Some((range, id)) = append.queue.take_ids(1) else {
+        let Some(position) = append.queue.take_position(&append.request, append.held_at) else {
             unload(engine, &append.queue);
             answer(
                 append,
@@ -116,8 +113,7 @@ fn number(appends: Vec<Append>, engine: &Weak<Engine>) -> Vec<Numbered> {
         let data = append.request.to_wire();
         numbered.push(Numbered {
             append,
-            range,
-            id,
+            position,
             data,
         });
     }
@@ -167,11 +163,11 @@ async fn write(batch: Vec<Numbered>, store: &dyn TaskQueueStore, engine: &Weak<E
 fn to_append(group: &[Numbered]) -> BacklogAppend {
     BacklogAppend {
         key: group[0].append.queue.key.clone(),
-        range: group[0].range,
+        range: group[0].append.queue.range(),
         tasks: group
             .iter()
             .map(|n| BacklogTask {
-                task_id: n.id,
+                position: n.position,
                 data: n.data.clone(),
             })
             .collect(),
@@ -180,11 +176,9 @@ fn to_append(group: &[Numbered]) -> BacklogAppend {
 
 fn complete(group: Vec<Numbered>) {
     for n in group {
-        let queue = n.append.queue.clone();
-        queue.appended(
-            n.id,
-            Waiting::new(n.append.request.clone(), Origin::Backlog(n.id)),
-        );
+        n.append
+            .queue
+            .appended(n.position, n.append.request.clone());
         answer(n.append, Ok(()));
     }
 }

@@ -2,6 +2,7 @@
 //! and held tasks back to their callers, who find the new owner.
 
 mod acquisitions;
+mod obsolete;
 mod owners;
 mod probe;
 mod rounds;
@@ -13,7 +14,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use cluster_deployments::Version;
 use cluster_membership::{Membership, Role};
 use cluster_rpc::{HistoryClient, MatchingClient, matching::task_queue_key, status};
@@ -24,9 +24,8 @@ use cluster_runtime::{
 };
 use namespaces::Registry;
 use parking_lot::Mutex;
-use proto_ids::{TaskId, Timestamp, maps::HashMap};
+use proto_ids::{FormatLevel, RangeId, Timestamp, maps::HashMap};
 use proto_messages::{
-    Wire,
     meridian::{
         matching::v1::{AddTaskRequest, AddTaskResponse},
         nexus::v1::NexusAnswer,
@@ -38,7 +37,10 @@ use proto_messages::{
         },
     },
 };
-use schema_store::task_queue::{TaskQueueKey, TaskQueueStore};
+use schema_store::{
+    StoreError,
+    task_queue::{TaskQueueKey, TaskQueueStore},
+};
 use tokio::sync::{OnceCell, oneshot};
 use tonic::Status;
 
@@ -50,16 +52,18 @@ use crate::{
     eviction::{Evictions, Recipient},
     metrics::MatchingMetrics,
     pace::Pace,
-    queue::{HOLD, PAGE, Part, Queue},
+    queue::{HOLD, Part, Queue},
     task::{Fate, Origin, Waiting},
     turns,
     workers::Workers,
 };
 
-/// How often settled backlog is trimmed, queues that moved are unloaded, and idle ones dropped.
+/// How often finished tasks are deleted, queues that moved are unloaded, and idle ones dropped.
 const SWEEP: Duration = Duration::from_secs(1);
 /// A queue that is not used for this long is unloaded.
 const IDLE: Duration = Duration::from_secs(300);
+/// How long a description waits for the count of a backlog that was just loaded.
+const COUNT_WAIT: Duration = Duration::from_secs(2);
 
 /// The dependencies of the service.
 pub struct MatchingDeps {
@@ -67,6 +71,10 @@ pub struct MatchingDeps {
     pub store: Arc<dyn TaskQueueStore>,
     /// Concurrent transactions that append to backlogs.
     pub backlog_writers: usize,
+    /// Returns the cluster's active format level.
+    pub format_level: Arc<dyn Fn() -> FormatLevel + Send + Sync>,
+    /// The level from which every host finds the tasks that `store` keeps in dispatch order.
+    pub orders_backlogs_from: FormatLevel,
     /// Where tasks are started.
     pub history: HistoryClient,
     /// Where the other parts of a task queue are.
@@ -93,6 +101,8 @@ pub(crate) struct Engine {
     pub(crate) matching: MatchingClient,
     pub(crate) membership: Membership,
     pub(crate) env: Env,
+    format_level: Arc<dyn Fn() -> FormatLevel + Send + Sync>,
+    orders_backlogs_from: FormatLevel,
     registry: Registry,
     overload: Overload,
     tasks: Tasks,
@@ -132,6 +142,8 @@ impl Engine {
             workers: Workers::new(settings.clone(), env.clock.clone()),
             settings,
             env,
+            format_level: deps.format_level,
+            orders_backlogs_from: deps.orders_backlogs_from,
             registry: deps.registry,
             overload: deps.overload,
             tasks: tasks.clone(),
@@ -208,11 +220,9 @@ impl Engine {
         let cell = self.queues.lock().entry(key()).or_default().clone();
         let load = || async {
             let key = key();
-            let (range, ack) = if part != Part::Root {
-                Default::default()
-            } else {
-                let record = self.acquisitions.acquire(key.clone()).await?;
-                (record.range, record.ack)
+            let range = match part {
+                Part::Root => self.acquisitions.acquire(key.clone()).await?,
+                Part::Child | Part::Sticky => RangeId::default(),
             };
             tracing::debug!(namespace_id = %key.namespace_id, task_queue = %key.name, kind = key.kind, %range, "task queue loaded");
             let queue = Queue::new(
@@ -221,14 +231,21 @@ impl Engine {
                 self.env.clock.clone(),
                 &self.overload,
                 begins_as,
-                (range, ack),
+                range,
             );
             let queue = Arc::new(queue.of_version(base, version));
-            self.join_family(&queue);
+            self.share_pace(&queue);
             if self.setting(&turns::ENABLED, base) {
                 queue.take_turns();
             }
             self.configure(&queue);
+            // The first poll must find the most urgent task, and the first append the current turn.
+            queue
+                .refill(self.store.as_ref())
+                .await
+                .map_err(unreadable)?;
+            self.reorder_if_short(&queue).await?;
+            self.join_family(&queue);
             Ok::<_, Status>(queue)
         };
         let queue = match cell.get() {
@@ -248,10 +265,13 @@ impl Engine {
             .get_for_task_queue(setting, namespace, &queue.name)
     }
 
-    /// Tells the queue what operators configured.
+    /// Tells the queue what operators configured, and what the format level allows.
     fn configure(&self, queue: &Arc<Queue>) {
         if queue.part == Part::Root {
             queue.configure(self.config_of(queue));
+            if self.orders_backlogs_from <= (self.format_level)() {
+                queue.order_backlog();
+            }
         }
     }
 
@@ -306,12 +326,12 @@ impl Engine {
         }
         let (caller, mut fate) = oneshot::channel();
         let task = Waiting::new(request, Origin::Held(caller));
-        let request = match queue.offer(task) {
-            Err(task) => task.request,
+        let (request, held_at) = match queue.offer(task) {
+            Err(task) => (task.request, None),
             Ok(slot) => match tokio::time::timeout(HOLD, &mut fate).await {
                 Ok(ended) => return self.answer_held(queue, ended),
                 Err(_) => match queue.withdraw(slot) {
-                    Some(task) => task.request,
+                    Some(task) => (task.request, Some(slot)),
                     // A poller has it in hand: its end is near.
                     None => return self.answer_held(queue, fate.await),
                 },
@@ -320,7 +340,7 @@ impl Engine {
         // From another partition the caller forwards it to the root.
         if queue.part == Part::Root {
             self.metrics.spilled(queue);
-            Box::pin(self.append(queue, request)).await?;
+            Box::pin(self.append(queue, request, held_at)).await?;
         }
         Ok(AddTaskResponse {
             sync_matched: false,
@@ -371,15 +391,20 @@ impl Engine {
         })
     }
 
-    /// Counts the tasks that an earlier owner left and that the reader has not reached yet.
-    pub(crate) async fn unread(&self, queue: &Queue) -> Result<i64, Status> {
-        let Some(after) = queue.unread_after() else {
-            return Ok(0);
+    /// Counts the tasks that earlier owners left. The reader continues if that takes too long.
+    pub(crate) async fn count_backlog(&self, queue: &Queue) -> Result<(), Status> {
+        let count = async {
+            while !queue.is_counted() {
+                queue
+                    .count_more(self.store.as_ref())
+                    .await
+                    .map_err(unreadable)?;
+            }
+            Ok(())
         };
-        let counted = self.store.task_queue_count(&queue.key, after).await;
-        counted
-            .map(|rows| (rows - queue.moved_count()).max(0))
-            .map_err(|e| status::unavailable(format!("cannot count the task queue's backlog: {e}")))
+        tokio::time::timeout(COUNT_WAIT, count)
+            .await
+            .unwrap_or(Ok(()))
     }
 
     /// Reads more of the backlog in the background, if there is any to read and room for it.
@@ -390,21 +415,15 @@ impl Engine {
         let (store, queue) = (self.store.clone(), queue.clone());
         self.tasks.spawn(TaskKind::Background, "backlog-reader", async move {
             let _reading = reading;
-            while let Some(after) = queue.wants_read() {
-                let durable = queue.durable();
-                match store.task_queue_read(&queue.key, after, PAGE).await {
-                    Ok(rows) => {
-                        let last = rows.last().map_or(after, |row| row.task_id);
-                        // A short page has everything that was durable when the read began.
-                        let end = if rows.len() < PAGE { last.max(durable) } else { last };
-                        let tasks = rows.into_iter().filter_map(|r| decode(r.task_id, r.data)).collect();
-                        queue.loaded((after, end), tasks);
-                    }
-                    Err(error) => {
-                        // The next poll or add tries again.
-                        tracing::warn!(task_queue = %queue.key.name, %error, "cannot read the task queue's backlog");
-                        return;
-                    }
+            while queue.wants_read() {
+                let read = async {
+                    queue.refill(store.as_ref()).await?;
+                    queue.count_more(store.as_ref()).await
+                };
+                if let Err(error) = read.await {
+                    // The next poll, append or sweep retries.
+                    tracing::warn!(task_queue = %queue.key.name, %error, "cannot read the task queue's backlog");
+                    return;
                 }
             }
         });
@@ -426,17 +445,15 @@ impl Engine {
             self.return_sticky_tasks(&queue);
             queue.look();
             self.configure(&queue);
-            if let Some((range, ack)) = queue.ack_to_write() {
-                match self.store.task_queue_ack(&queue.key, range, ack).await {
-                    Ok(()) => queue.ack_written(ack),
-                    Err(schema_store::StoreError::Fenced(_)) => {
-                        self.unload(&queue, "another host acquired it");
-                        continue;
-                    }
-                    // Tried again with the next sweep; until then tasks are only kept longer.
-                    Err(error) => {
-                        tracing::warn!(task_queue = %queue.key.name, %error, "cannot trim the task queue");
-                    }
+            match queue.delete_finished(self.store.as_ref()).await {
+                Ok(()) => {}
+                Err(StoreError::Fenced(_)) => {
+                    self.unload(&queue, "another host acquired it");
+                    continue;
+                }
+                // Tried again with the next sweep; until then tasks are only kept longer.
+                Err(error) => {
+                    tracing::warn!(task_queue = %queue.key.name, %error, "cannot trim the task queue");
                 }
             }
             let key = task_queue_key(
@@ -450,20 +467,22 @@ impl Engine {
             } else if queue.is_idle(IDLE) {
                 self.unload(&queue, "idle");
             } else {
+                self.read_backlog(&queue);
+                self.drop_obsolete(&queue);
                 self.reroute(&queue, &mut loading);
             }
         }
     }
 
-    /// Unloads queues to which another process has written. It took this one for dead, or saw another ring, and gave them
+    /// Unloads queues that another process has acquired. It took this one for dead, or saw another ring, and gave them
     /// back when it learned better: nobody would read what it has left.
     async fn unload_taken(&self) {
         for queue in self.all() {
-            let Some(end) = queue.end_of_range() else {
+            if queue.part != Part::Root {
                 continue;
-            };
-            match self.store.task_queue_count(&queue.key, end).await {
-                Ok(0) => {}
+            }
+            match self.store.task_queue_range(&queue.key).await {
+                Ok(range) if range.is_none_or(|range| range == queue.range()) => {}
                 Ok(_) => self.unload(&queue, "another host acquired it"),
                 // The next look is soon enough.
                 Err(error) => {
@@ -474,12 +493,6 @@ impl Engine {
     }
 }
 
-fn decode(id: TaskId, data: Bytes) -> Option<(TaskId, Waiting)> {
-    match AddTaskRequest::from_wire(data) {
-        Ok(request) => Some((id, Waiting::new(request, Origin::Backlog(id)))),
-        Err(error) => {
-            tracing::error!(task_id = %id, %error, "skipping a backlog task that cannot be decoded");
-            None
-        }
-    }
+fn unreadable(error: StoreError) -> Status {
+    status::unavailable(format!("cannot read the backlog: {error}"))
 }

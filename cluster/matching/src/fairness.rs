@@ -27,6 +27,9 @@ pub struct KeyRates {
     per_second: Option<f64>,
     weights: HashMap<String, f32>,
     next: HashMap<String, Timestamp>,
+    /// The keys that the last cleanup left. The next one waits for twice as many.
+    kept: usize,
+    generation: u64,
 }
 
 impl KeyRates {
@@ -34,6 +37,12 @@ impl KeyRates {
     pub fn limit(&mut self, per_second: Option<f64>, weights: HashMap<String, f32>) {
         (self.per_second, self.weights) = (per_second, weights);
         self.next.clear();
+        self.generation += 1;
+    }
+
+    /// Rises with each change of the limits.
+    pub fn generation(&self) -> u64 {
+        self.generation
     }
 
     /// Whether there are limits.
@@ -60,8 +69,9 @@ impl KeyRates {
         let Some(pause) = self.pause_nanos(key, weight) else {
             return;
         };
-        if self.next.len() >= REMEMBERED {
+        if self.next.len() >= REMEMBERED.max(2 * self.kept) {
             self.next.retain(|_, at| *at > now);
+            self.kept = self.next.len();
         }
         let next = Timestamp::from_nanos(now.nanos().saturating_add(pause));
         self.next.insert(key.to_owned(), next);

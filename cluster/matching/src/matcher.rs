@@ -2,6 +2,8 @@
 //! order they came; tasks by priority, then by the turns of their fairness keys if these take turns, then in the order they came.
 //! No clock of its own, no waiting.
 
+mod key_index;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -10,17 +12,14 @@ use std::{
 use parking_lot::Mutex;
 use proto_ids::Timestamp;
 
-use crate::{
-    fairness::{KeyRates, Terms},
-    pace::Pace,
-    turns::Turns,
-};
+use self::key_index::{KeyIndex, Next};
+use crate::{fairness::Terms, pace::Pace, turns::Turns};
 
 /// Names a waiting poller or task within one matcher.
 pub type Slot = u64;
 
 /// Where a task stands: its priority, its turn (0 for none), and when it came.
-pub type Place = (i32, u64, Slot);
+pub type Place = (i32, i64, Slot);
 
 /// A match that can be made now.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,6 +37,8 @@ pub enum Step<P, T> {
 pub struct Matcher<P, T> {
     pollers: VecDeque<(Slot, P)>,
     tasks: BTreeMap<Place, T>,
+    /// Built when the rates of fairness keys are first applied.
+    by_key: Option<Box<KeyIndex>>,
     next_slot: Slot,
     /// Slots given to tasks that go to the front; they fall.
     front_slot: Slot,
@@ -64,6 +65,7 @@ impl<P, T> Default for Matcher<P, T> {
         Self {
             pollers: VecDeque::with_capacity(1),
             tasks: BTreeMap::new(),
+            by_key: None,
             next_slot: FIRST_SLOT,
             front_slot: FIRST_SLOT,
             interval: None,
@@ -106,27 +108,70 @@ impl<P, T> Matcher<P, T> {
 
     /// Adds a task; lower priority numbers go first.
     pub fn add_task(&mut self, priority: i32, task: T, terms: impl Fn(&T) -> Terms<'_>) -> Place {
-        let turn = match (&mut self.turns, terms(&task)) {
+        let turn = self.give_turn(priority, terms(&task));
+        self.add_task_at(priority, turn, task, terms)
+    }
+
+    /// Adds a task that already has its turn.
+    pub fn add_task_at(
+        &mut self,
+        priority: i32,
+        turn: i64,
+        task: T,
+        terms: impl Fn(&T) -> Terms<'_>,
+    ) -> Place {
+        let place = (priority, turn, self.slot());
+        self.insert(place, task, terms)
+    }
+
+    /// Gives a task back: it goes before others of its priority.
+    pub fn return_task(
+        &mut self,
+        priority: i32,
+        task: T,
+        terms: impl Fn(&T) -> Terms<'_>,
+    ) -> Place {
+        self.front_slot -= 1;
+        self.insert((priority, 0, self.front_slot), task, terms)
+    }
+
+    fn insert(&mut self, place: Place, task: T, terms: impl Fn(&T) -> Terms<'_>) -> Place {
+        if let Some(index) = &mut self.by_key {
+            index.insert(place, terms(&task));
+        }
+        self.tasks.insert(place, task);
+        place
+    }
+
+    /// Returns the turn of a new task; 0 if keys do not take turns.
+    pub fn give_turn(&mut self, priority: i32, terms: Terms<'_>) -> i64 {
+        match (&mut self.turns, terms) {
             (Some(turns), Terms::Limited { key, weight }) => {
                 turns.give(priority, key, self.pace.lock().keys.weight(key, weight))
             }
             _ => 0,
-        };
-        let place = (priority, turn, self.slot());
-        self.tasks.insert(place, task);
-        place
+        }
     }
 
-    /// Gives a task back: it goes before others of its priority.
-    pub fn return_task(&mut self, priority: i32, task: T) -> Place {
-        self.front_slot -= 1;
-        let place = (priority, 0, self.front_slot);
-        self.tasks.insert(place, task);
-        place
+    /// Records the turn of a stored task, which an earlier owner may have given.
+    pub fn note_turn(&mut self, priority: i32, turn: i64, terms: Terms<'_>) {
+        if let (Some(turns), Terms::Limited { key, weight }) = (&mut self.turns, terms)
+            && 0 < turn
+        {
+            turns.note(
+                priority,
+                key,
+                self.pace.lock().keys.weight(key, weight),
+                turn,
+            );
+        }
     }
 
     /// Takes a waiting task out; `None` when it was served.
     pub fn remove_task(&mut self, place: Place) -> Option<T> {
+        if let Some(index) = &mut self.by_key {
+            index.remove(place);
+        }
         self.tasks.remove(&place)
     }
 
@@ -140,11 +185,13 @@ impl<P, T> Matcher<P, T> {
         let tasks = std::mem::take(&mut self.tasks).into_iter();
         let (removed, kept): (BTreeMap<_, _>, _) = tasks.partition(|(_, task)| matches(task));
         self.tasks = kept;
+        self.by_key = None;
         removed.into_values().collect()
     }
 
     /// Takes out all tasks.
     pub fn take_tasks(&mut self) -> Vec<T> {
+        self.by_key = None;
         std::mem::take(&mut self.tasks).into_values().collect()
     }
 
@@ -166,6 +213,9 @@ impl<P, T> Matcher<P, T> {
         let mut pace = self.pace.lock();
         pace.refund(self.interval.unwrap_or(0));
         pace.keys.refund(key, weight);
+        if let Some(index) = &mut self.by_key {
+            index.wake(key.into());
+        }
     }
 
     /// The next pair, when there is one and the rates allow it. `terms` tells what a task has to wait for: queries neither
@@ -185,12 +235,22 @@ impl<P, T> Matcher<P, T> {
                 self.held_back_at = Some(now);
                 return Step::Wait(allowed.max(now));
             }
+            let generation = pace.keys.generation();
+            self.by_key.take_if(|index| index.generation != generation);
             if pace.keys.are_limited() {
-                place = match self.first_of_keys(&pace.keys, now, &terms) {
-                    Ok(place) => place,
-                    Err(until) => {
+                let tasks = self.tasks.iter().map(|(place, task)| (*place, terms(task)));
+                let index = self
+                    .by_key
+                    .get_or_insert_with(|| Box::new(KeyIndex::new(generation, tasks)));
+                place = match index.next(&pace.keys, now) {
+                    Next::Task(place) => place,
+                    Next::WaitUntil(until) => {
                         self.held_back_at = Some(now);
-                        return until.map_or(Step::Idle, Step::Wait);
+                        return Step::Wait(until);
+                    }
+                    Next::Never => {
+                        self.held_back_at = Some(now);
+                        return Step::Idle;
                     }
                 };
             }
@@ -199,6 +259,9 @@ impl<P, T> Matcher<P, T> {
         else {
             return Step::Idle;
         };
+        if let Some(index) = &mut self.by_key {
+            index.remove(place);
+        }
         if let Some(turns) = &mut self.turns {
             turns.reached(place.0, place.1);
         }
@@ -210,27 +273,6 @@ impl<P, T> Matcher<P, T> {
             pace.keys.take(key, weight, now);
         }
         Step::Pair(poller, task)
-    }
-
-    /// The first task whose fairness key may go on, or else when one may; never, if no key ever does.
-    fn first_of_keys(
-        &self,
-        keys: &KeyRates,
-        now: Timestamp,
-        terms: &impl Fn(&T) -> Terms<'_>,
-    ) -> Result<Place, Option<Timestamp>> {
-        let mut until: Option<Timestamp> = None;
-        for (place, task) in &self.tasks {
-            let Terms::Limited { key, .. } = terms(task) else {
-                return Ok(*place);
-            };
-            match keys.next(key) {
-                Some(next) if next <= now => return Ok(*place),
-                Some(next) => until = Some(until.map_or(next, |until| until.min(next))),
-                None => {}
-            }
-        }
-        Err(until)
     }
 
     /// Waiting pollers.
@@ -277,167 +319,4 @@ impl<P, T> Matcher<P, T> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const T0: Timestamp = Timestamp::from_millis(1_000);
-
-    fn limited<'a>(task: &'a &'static str) -> Terms<'a> {
-        match *task {
-            "query" => Terms::Free,
-            task => Terms::Limited {
-                key: task,
-                weight: 1.0,
-            },
-        }
-    }
-
-    #[test]
-    fn each_fairness_key_has_a_rate_scaled_by_its_weight() {
-        let mut m = Matcher::default();
-        m.pace
-            .lock()
-            .keys
-            .limit(Some(1.0), [("big".to_owned(), 10.0)].into());
-        for task in ["big", "big", "small", "small"] {
-            m.add_task(3, task, limited);
-            m.add_poller(());
-        }
-        assert_eq!(m.step(T0, limited), Step::Pair((), "big"));
-        assert_eq!(m.step(T0, limited), Step::Pair((), "small"));
-        let due = Timestamp::from_millis(1_100);
-        assert_eq!(m.step(T0, limited), Step::Wait(due));
-        assert_eq!(m.step(due, limited), Step::Pair((), "big"));
-        assert_eq!(
-            m.step(due, limited),
-            Step::Wait(Timestamp::from_millis(2_000))
-        );
-        m.pace.lock().keys.limit(Some(0.0), Default::default());
-        assert_eq!(m.step(due, limited), Step::Idle);
-        m.pace.lock().keys.limit(None, Default::default());
-        assert_eq!(m.step(due, limited), Step::Pair((), "small"));
-    }
-
-    #[test]
-    fn order_is_priority_then_arrival_and_returned_tasks_go_first() {
-        let mut m = Matcher::default();
-        for (priority, task) in [(3, "a"), (3, "b"), (1, "urgent")] {
-            m.add_task(priority, task, limited);
-        }
-        m.return_task(3, "returned");
-        for poller in 0..5 {
-            m.add_poller(poller);
-        }
-        let mut served = Vec::new();
-        while let Step::Pair(p, t) = m.step(T0, limited) {
-            served.push((p, t));
-        }
-        assert_eq!(served, [(0, "urgent"), (1, "returned"), (2, "a"), (3, "b")]);
-        assert_eq!((m.pollers(), m.tasks()), (1, 0));
-    }
-
-    #[test]
-    fn fairness_keys_take_turns_by_their_weights() {
-        let mut m = Matcher {
-            turns: Some(Turns::default()),
-            ..Matcher::default()
-        };
-        m.pace
-            .lock()
-            .keys
-            .limit(None, [("b".to_owned(), 2.0)].into());
-        for task in ["a", "a", "a", "a", "b", "b", "b", "b"] {
-            m.add_task(3, task, limited);
-            m.add_poller(());
-        }
-        let go = |m: &mut Matcher<(), &'static str>, tasks: usize| {
-            let mut served = String::new();
-            while served.len() < tasks
-                && let Step::Pair((), task) = m.step(T0, limited)
-            {
-                served.push_str(task);
-            }
-            served
-        };
-        assert_eq!(go(&mut m, 5), "abbab");
-        // Who comes now does not wait for those who have a backlog, and gets nothing for the time before.
-        for task in ["c", "c", "c"] {
-            m.add_task(3, task, limited);
-            m.add_poller(());
-        }
-        assert_eq!(go(&mut m, 6), "cbacac");
-    }
-
-    #[test]
-    fn a_rate_spaces_tasks_but_not_queries() {
-        let mut m = Matcher::default();
-        m.limit(Some(10.0));
-        m.add_task(3, "first", limited);
-        m.add_task(3, "second", limited);
-        for poller in 0..3 {
-            m.add_poller(poller);
-        }
-        assert_eq!(m.step(T0, limited), Step::Pair(0, "first"));
-        let due = Timestamp::from_millis(1_100);
-        assert_eq!(m.step(T0, limited), Step::Wait(due));
-        m.add_task(0, "query", limited);
-        assert_eq!(m.step(T0, limited), Step::Pair(1, "query"));
-        assert_eq!(m.step(due, limited), Step::Pair(2, "second"));
-    }
-
-    #[test]
-    fn the_tighter_of_two_rates_counts_and_is_active_once_it_is_reached() {
-        for (of_queue, of_key) in [(1.0, 10.0), (10.0, 1.0)] {
-            let mut m = Matcher::default();
-            m.limit(Some(of_queue));
-            m.pace.lock().keys.limit(Some(of_key), Default::default());
-            for _ in 0..2 {
-                m.add_task(3, "a", limited);
-                m.add_poller(());
-            }
-            assert_eq!(m.step(T0, limited), Step::Pair((), "a"));
-            assert!(!m.holds_back(T0));
-            let [early, due, late] = [1_500, 2_000, 32_000].map(Timestamp::from_millis);
-            assert_eq!(m.step(early, limited), Step::Wait(due));
-            assert_eq!(m.step(due, limited), Step::Pair((), "a"));
-            assert!(m.holds_back(due) && !m.holds_back(late));
-        }
-    }
-
-    #[test]
-    fn versions_share_a_rate_and_take_turns() {
-        let pace = Arc::default();
-        let mut versions = ["a", "b", "c"].map(|task| {
-            let mut m = Matcher {
-                pace: Arc::clone(&pace),
-                ..Matcher::default()
-            };
-            m.limit(Some(10.0));
-            for _ in 0..9 {
-                m.add_task(3, task, limited);
-                m.add_poller(());
-            }
-            m
-        });
-        let mut served = String::new();
-        for now in (1_000..1_850).map(Timestamp::from_millis) {
-            for m in &mut versions {
-                while let Step::Pair((), task) = m.step(now, limited) {
-                    served.push_str(task);
-                }
-            }
-        }
-        assert_eq!(served, "abcabcabc");
-    }
-
-    #[test]
-    fn a_poller_that_left_is_not_served() {
-        let mut m = Matcher::default();
-        let left = m.add_poller("left");
-        m.add_poller("stays");
-        assert_eq!(m.remove_poller(left), Some("left"));
-        m.add_task(3, (), |()| Terms::Free);
-        assert_eq!(m.step(T0, |()| Terms::Free), Step::Pair("stays", ()));
-        assert_eq!(m.remove_poller(left), None);
-    }
-}
+mod tests;

@@ -1,30 +1,28 @@
-//! One loaded task queue: waiting pollers, waiting tasks, and the window on its durable backlog.
+//! One loaded task queue: waiting pollers, waiting tasks, and the heads of its durable backlog.
 //!
 //! Invariant: a task leaves the queue only into the hands of an [`Assigned`], which gives it back when the
 //! poll that took it goes away before the task was started.
 
 mod advice;
 mod assigned;
+mod heads;
 mod meter;
 mod pollers;
 mod precedence;
 mod rates;
 mod state;
+mod stored;
 mod traffic;
 mod versions;
-mod window;
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
 use cluster_runtime::{Overload, clock::SharedClock, overload::QueueBacklog};
 use parking_lot::Mutex;
-use proto_ids::{RangeId, TaskId, Timestamp};
+use proto_ids::{RangeId, Timestamp};
 use proto_messages::temporal::api::taskqueue::v1::TaskQueueConfig;
 use schema_store::task_queue::TaskQueueKey;
 use tokio::{sync::oneshot, time::Instant};
@@ -32,6 +30,9 @@ use tokio::{sync::oneshot, time::Instant};
 use advice::Pace;
 pub(crate) use advice::SETTINGS;
 pub(crate) use assigned::Assigned;
+use heads::Backlog;
+#[cfg(test)]
+pub(crate) use heads::HEAD_TASKS;
 use pollers::Pollers;
 pub(crate) use pollers::Worker;
 use rates::SYSTEM_LIMIT;
@@ -39,15 +40,10 @@ use traffic::Traffic;
 pub(crate) use traffic::total;
 pub(crate) use versions::ScanScope;
 use versions::Versioning;
-use window::Backlog;
-#[cfg(test)]
-pub(crate) use window::WINDOW;
-pub(crate) use window::{Class, PAGE};
 
 use crate::{
     matcher::{Matcher, Place, Slot, Step},
     task::{Fate, Origin, Waiting},
-    turns::Turns,
 };
 
 /// Tasks held in memory for a caller at most, before they go to the backlog.
@@ -95,15 +91,8 @@ pub(crate) struct Queue {
     versioning: Versioning,
     state: Mutex<State>,
     reading: AtomicBool,
-}
-
-/// The right to read the backlog; one at a time.
-pub(crate) struct Reading(Arc<Queue>);
-
-impl Drop for Reading {
-    fn drop(&mut self) {
-        self.0.reading.store(false, Ordering::Release);
-    }
+    /// Serializes the reads and deletions of stored tasks.
+    store_access: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -113,6 +102,10 @@ struct State {
     last_poll: Timestamp,
     seen: Pollers,
     backlog: Backlog,
+    /// When the first stored tasks were last checked with history.
+    checked_at: Instant,
+    /// Whether `matching.enableFairness` was set when the queue was loaded.
+    is_fair: bool,
     traffic: Traffic,
     advised: Pace,
     closed: bool,
@@ -128,9 +121,6 @@ struct State {
     config: Option<Box<TaskQueueConfig>>,
 }
 
-/// Task ids a range may give before the queue has to be acquired anew.
-const RANGE_BITS: u32 = 24;
-
 impl Queue {
     /// `begins_as` names the queue on which the work begins that waits here: its own name, or the one that a sticky
     /// queue's worker polls beside it; empty when that is not known.
@@ -140,11 +130,10 @@ impl Queue {
         clock: SharedClock,
         overload: &Overload,
         begins_as: &str,
-        (range, ack): (RangeId, TaskId),
+        range: RangeId,
     ) -> Self {
         let owner = key.namespace_id.as_str();
         let behind = (!begins_as.is_empty()).then(|| overload.queue(owner, begins_as));
-        let first = TaskId::new((range.get() << RANGE_BITS) + 1);
         Self {
             key,
             part,
@@ -156,7 +145,9 @@ impl Queue {
                 held: 0,
                 last_poll: Timestamp::ZERO,
                 seen: Pollers::default(),
-                backlog: Backlog::new(range, first, ack),
+                backlog: Backlog::new(range),
+                checked_at: Instant::now(),
+                is_fair: false,
                 traffic: Traffic::default(),
                 advised: Pace::default(),
                 closed: false,
@@ -167,6 +158,7 @@ impl Queue {
                 config: None,
             }),
             reading: AtomicBool::new(false),
+            store_access: Default::default(),
         }
     }
 
@@ -177,8 +169,8 @@ impl Queue {
     /// Lets fairness keys take turns from now on.
     pub(crate) fn take_turns(&self) {
         let mut state = self.state.lock();
-        state.matcher.turns = Some(Turns::default());
-        state.backlog.is_keyed = true;
+        state.is_fair = true;
+        state.update_turns();
     }
 
     /// Adds a waiting poll. The receiver gets a task, or an error when the poll is cancelled or the queue unloads.
@@ -233,7 +225,9 @@ impl Queue {
         let mut state = self.state.lock();
         let likely = state.matcher.pollers() > 0
             || (self.part == Part::Root && now.since(state.last_poll) < POLLER_RECENT);
-        if state.closed || !likely || state.held >= HELD_LIMIT || state.outlasts(HOLD, now) {
+        // A held task would overtake the unread tasks of its priority.
+        let is_behind = state.backlog.has_unread(task.priority()) || state.outlasts(HOLD, now);
+        if state.closed || !likely || state.held >= HELD_LIMIT || is_behind {
             return Err(Box::new(task));
         }
         state.traffic.added(task.priority(), now);
@@ -328,83 +322,13 @@ impl Queue {
         }
     }
 
-    /// Ids for tasks about to be appended; `None` when the range's ids are used up.
-    pub(crate) fn take_ids(&self, n: usize) -> Option<(RangeId, TaskId)> {
-        let mut state = self.state.lock();
-        let backlog = &mut state.backlog;
-        let first = backlog.next_id;
-        if (first.get() + n as i64) >> RANGE_BITS != backlog.range.get() {
-            return None;
-        }
-        backlog.next_id = TaskId::new(first.get() + n as i64);
-        Some((backlog.range, first))
-    }
-
-    /// The last id that this process may give; higher ones are another owner's. `None` for a sticky queue, which is in memory.
-    pub(crate) fn end_of_range(&self) -> Option<TaskId> {
-        let range = self.state.lock().backlog.range;
-        (self.part == Part::Root).then(|| TaskId::new(((range.get() + 1) << RANGE_BITS) - 1))
-    }
-
-    /// A task became durable. It goes to memory immediately if its window has caught up.
-    pub(crate) fn appended(self: &Arc<Self>, id: TaskId, task: Waiting) {
-        let now = self.now();
-        let mut state = self.state.lock();
-        state.traffic.added(task.priority(), now);
-        let after = state.backlog.durable;
-        state.backlog.durable = after.max(id);
-        state.admit((after, id), [(id, task)]);
-        self.pump(&mut state, now);
-    }
-
-    /// Claims the one reader's place, when there is something to read; dropping the claim frees it.
-    pub(crate) fn begin_read(self: &Arc<Self>) -> Option<Reading> {
-        self.wants_read()?;
-        let free = !self.reading.swap(true, Ordering::AcqRel);
-        free.then(|| Reading(self.clone()))
-    }
-
-    /// Where the reader should go on, when there may be unread tasks and there is room for them.
-    pub(crate) fn wants_read(&self) -> Option<TaskId> {
-        let state = self.state.lock();
-        let after = state.backlog.next_read();
-        after.filter(|_| self.part == Part::Root && !state.closed)
-    }
-
-    /// Takes the stored tasks above `after` and up to `end`.
-    pub(crate) fn loaded(
-        self: &Arc<Self>,
-        (after, end): (TaskId, TaskId),
-        tasks: Vec<(TaskId, Waiting)>,
-    ) {
-        let now = self.now();
-        let mut state = self.state.lock();
-        state.admit((after, end), tasks);
-        self.pump(&mut state, now);
-    }
-
-    /// Highest id known to be durable.
-    pub(crate) fn durable(&self) -> TaskId {
-        self.state.lock().backlog.durable
-    }
-
-    /// The position below which everything is settled, when the store has tasks there that it has not been told of.
-    pub(crate) fn ack_to_write(&self) -> Option<(RangeId, TaskId)> {
-        let state = self.state.lock();
-        Some((state.backlog.range, state.backlog.to_trim()?))
-    }
-
-    /// The store was told.
-    pub(crate) fn ack_written(&self, ack: TaskId) {
-        self.state.lock().backlog.acked = ack;
-    }
-
     /// Whether it was not used for `idle` and holds nothing.
     pub(crate) fn is_idle(&self, idle: Duration) -> bool {
         let state = self.state.lock();
         state.matcher.pollers() == 0
             && state.matcher.tasks() == 0
-            && state.backlog.ack_level() >= state.backlog.durable
+            && state.backlog.is_empty()
+            && state.backlog.finished.is_empty()
             && self.now().since(state.last_poll) > idle
             && self.now().since(state.traffic.added_at) > idle
     }
@@ -421,13 +345,6 @@ impl Queue {
                 let _ = caller.send(Fate::Again("the task queue moved".into()));
             }
         }
-    }
-
-    /// Where the tasks begin that this process has never seen, if there may be any.
-    pub(crate) fn unread_after(&self) -> Option<TaskId> {
-        let state = self.state.lock();
-        let backlog = &state.backlog;
-        (self.part == Part::Root && backlog.read < backlog.durable).then_some(backlog.read)
     }
 }
 

@@ -17,7 +17,7 @@ use proto_messages::{
     },
 };
 use proto_services::meridian::matching::v1::matching_service_server;
-use schema_store::task_queue::TaskQueueKey;
+use schema_store::task_queue::{Position, TaskQueueKey};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
@@ -373,12 +373,27 @@ impl matching_service_server::MatchingService for MatchingService {
         let request = request.into_inner();
         let (queue, kind) = (request.task_queue.as_ref(), request.task_queue_type);
         let key = key_of(&request.namespace_id, queue, kind, 0);
-        let (after, limit) = (TaskId::new(request.after_task_id), request.limit as usize);
-        let rows = self.engine.store.task_queue_read(&key, after, limit).await;
-        let rows =
+        let after = Position {
+            priority: request.after_priority(),
+            turn: request.after_turn,
+            task_id: TaskId::new(request.after_task_id),
+        };
+        let limit = request.limit as usize;
+        let rows = self
+            .engine
+            .store
+            .task_queue_read(&key, after.next(), limit)
+            .await;
+        let mut rows =
             rows.map_err(|e| status::unavailable(format!("cannot read the backlog: {e}")))?;
+        // An older frontend pages by id alone, and would get the same page forever.
+        if request.after_priority.is_none() {
+            rows.retain(|row| after.task_id < row.position.task_id);
+        }
         let tasks = rows.into_iter().map(|row| BacklogTask {
-            task_id: row.task_id.get(),
+            priority: row.position.priority,
+            turn: row.position.turn,
+            task_id: row.position.task_id.get(),
             task: AddTaskRequest::from_wire(row.data).ok(),
         });
         Ok(Response::new(ReadBacklogResponse {

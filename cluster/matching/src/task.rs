@@ -1,6 +1,6 @@
 //! A task in the hands of matching, and what becomes of it.
 
-use proto_ids::{TaskId, Timestamp};
+use proto_ids::Timestamp;
 use proto_messages::{
     meridian::matching::v1::AddTaskRequest,
     temporal::api::{
@@ -8,6 +8,7 @@ use proto_messages::{
         workflowservice::v1::PollWorkflowTaskQueueResponse,
     },
 };
+use schema_store::task_queue::Position;
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::fairness::Terms;
@@ -27,7 +28,7 @@ pub(crate) enum Origin {
     /// A caller holds it and waits; the outbox behind that call keeps it safe.
     Held(oneshot::Sender<Fate>),
     /// The durable backlog.
-    Backlog(TaskId),
+    Backlog(Position),
     /// A sticky task: its schedule-to-start timeout brings it back if it is lost.
     Volatile,
     /// A query: lives only while its caller waits.
@@ -78,6 +79,8 @@ pub(crate) struct Waiting {
 
 /// Priority of a task whose workflow names none.
 pub(crate) const DEFAULT_PRIORITY: i32 = 3;
+/// Lower priorities are stored and take turns as this one, which bounds a backlog's memory.
+pub(crate) const LOWEST_PRIORITY: i32 = 10;
 
 impl Waiting {
     pub(crate) fn new(request: AddTaskRequest, origin: Origin) -> Self {
@@ -115,11 +118,7 @@ impl Waiting {
         if self.is_call() {
             return Terms::Free;
         }
-        let priority = self.request.priority.as_ref();
-        Terms::Limited {
-            key: priority.map_or("", |p| &p.fairness_key),
-            weight: priority.map_or(1.0, |p| p.fairness_weight),
-        }
+        terms(&self.request)
     }
 
     /// Queries go first, then the workflow's own priority.
@@ -136,5 +135,14 @@ pub(crate) fn priority(request: &AddTaskRequest) -> i32 {
     match request.priority.as_ref().map(|p| p.priority_key) {
         Some(key) if key > 0 => key,
         _ => DEFAULT_PRIORITY,
+    }
+}
+
+/// The fairness key and the weight of a task.
+pub(crate) fn terms(request: &AddTaskRequest) -> Terms<'_> {
+    let priority = request.priority.as_ref();
+    Terms::Limited {
+        key: priority.map_or("", |p| &p.fairness_key),
+        weight: priority.map_or(1.0, |p| p.fairness_weight),
     }
 }

@@ -4,6 +4,8 @@ use proto_ids::maps::HashMap;
 
 use cluster_runtime::Key;
 
+use crate::task::LOWEST_PRIORITY;
+
 /// How far the turns of a key with weight 1 lie apart.
 const STRIDE: f64 = 1_000.0;
 /// Keys remembered before those are forgotten that stand no worse than a new one.
@@ -20,9 +22,9 @@ pub(crate) static ENABLED: Key<bool> = Key::new(
 /// one key is in the way of another.
 #[derive(Debug)]
 pub struct Turns {
-    next: HashMap<(i32, String), u64>,
+    next: HashMap<(i32, String), i64>,
     /// The latest turn that came, by priority.
-    reached: HashMap<i32, u64>,
+    reached: HashMap<i32, i64>,
     remembered: usize,
 }
 
@@ -38,23 +40,35 @@ impl Default for Turns {
 
 impl Turns {
     /// The turn of the key's next task.
-    pub fn give(&mut self, priority: i32, key: &str, weight: f64) -> u64 {
+    pub fn give(&mut self, priority: i32, key: &str, weight: f64) -> i64 {
+        let priority = priority.min(LOWEST_PRIORITY);
+        let now = self.reached.get(&priority).copied().unwrap_or_default();
+        let next = self.next.get(&(priority, key.to_owned()));
+        let turn = now.max(next.copied().unwrap_or(1));
+        self.note(priority, key, weight, turn);
+        turn
+    }
+
+    /// Records that a task of the key has this turn, so that the key's next task follows it.
+    pub fn note(&mut self, priority: i32, key: &str, weight: f64, turn: i64) {
+        let priority = priority.min(LOWEST_PRIORITY);
         if self.next.len() >= self.remembered {
             let reached = &self.reached;
             self.next
                 .retain(|(priority, _), next| reached.get(priority).is_none_or(|now| *next > *now));
             self.remembered = REMEMBERED.max(2 * self.next.len());
         }
-        let now = self.reached.get(&priority).copied().unwrap_or_default();
+        let stride = (STRIDE / weight.clamp(0.001, 1_000.0)) as i64;
         let next = self.next.entry((priority, key.to_owned())).or_default();
-        let turn = now.max(*next).max(1);
-        *next = turn + (STRIDE / weight.clamp(0.001, 1_000.0)) as u64;
-        turn
+        *next = turn.saturating_add(stride).max(*next);
     }
 
     /// A task went in its turn.
-    pub fn reached(&mut self, priority: i32, turn: u64) {
-        let now = self.reached.entry(priority).or_default();
+    pub fn reached(&mut self, priority: i32, turn: i64) {
+        let now = self
+            .reached
+            .entry(priority.min(LOWEST_PRIORITY))
+            .or_default();
         *now = turn.max(*now);
     }
 }

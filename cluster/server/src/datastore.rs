@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use cluster_runtime::terminal::escape;
+use proto_ids::FormatLevel;
 use schema_sql::{Options, Pem, Plugin, SchemaStatus, Stats, WalCounters};
 use schema_store::{Store, StoreError, cluster::MemberRecord};
 
@@ -37,6 +38,17 @@ pub(crate) fn names(config: &NodeConfig) -> [&'static str; 2] {
         VisibilityConfig::Default => [default; 2],
         VisibilityConfig::Sql(datastore) => [default, name(datastore)],
         VisibilityConfig::Elasticsearch(_) => [default, "elasticsearch"],
+    }
+}
+
+/// Returns the format level from which backlogs are stored in dispatch order.
+///
+/// In SQL, the dispatch order is a second index, so older hosts still find every task by its id. In
+/// Cassandra, it is the key.
+pub(crate) fn backlog_order_level(datastore: &DatastoreConfig) -> FormatLevel {
+    match datastore {
+        DatastoreConfig::Cassandra(_) => FormatLevel::V6,
+        _ => FormatLevel::V1,
     }
 }
 

@@ -275,9 +275,7 @@ fn kind(part: Part, operation: &str) -> (StoreCall, bool) {
         _ if part == Part::Visibility => StoreCall::Visibility,
         "UpdateWorkflowExecution" => StoreCall::Commit,
         "UpdateShard" => StoreCall::Acquire,
-        "GetTaskQueue" | "CreateTasks" | "GetTasks" | "CountTasks" | "UpdateTaskQueue" => {
-            StoreCall::TaskQueue
-        }
+        "GetTaskQueue" | "CreateTasks" | "GetTasks" | "UpdateTaskQueue" => StoreCall::TaskQueue,
         _ if is_write => StoreCall::Other,
         _ => StoreCall::Read,
     };

@@ -145,6 +145,7 @@ cases! {
     history::concurrent_deletions_remove_only_their_branches,
     history::what_failed_is_replaced,
     task_queue::backlog,
+    task_queue::a_task_can_precede_deleted_ones,
     task_queue::ranges_fence,
     task_queue::many_are_acquired_at_once,
     namespace::counter_orders_writes,

@@ -70,6 +70,7 @@ pub(crate) const SQLITE: &[Migration] = migrations!("sqlite":
     6 "0006_records" V3,
     7 "0007_runs_by_namespace" V3,
     8 "0008_task_spill" V3,
+    9 "0009_backlog_order" V3,
 );
 
 /// SQLite, the visibility file.
@@ -99,6 +100,7 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     13 "0013_runs_by_namespace" V3,
     14 "0014_task_spill" V3,
     15 "0015_keyed_commits" V3,
+    16 "0016_backlog_order" V3,
 );
 
 /// MySQL. It has no transactional DDL, so every statement of a step must be repeatable.
@@ -107,6 +109,7 @@ pub(crate) const MYSQL: &[Migration] = migrations!("mysql":
     2 "0002_visibility" V4,
     3 "0003_runs_by_namespace" V4,
     4 "0004_task_spill" V4,
+    5 "0005_backlog_order" V4,
 );
 
 /// The version table and the level table, the same text for all databases. The levels have a table

@@ -26,9 +26,9 @@ use crate::{
 
 #[path = "plain/acquire.rs"]
 mod acquire;
-mod append;
 #[path = "plain/audit.rs"]
 mod audit;
+mod backlog;
 #[path = "plain/cluster.rs"]
 mod cluster;
 mod columns;

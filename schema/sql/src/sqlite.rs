@@ -18,9 +18,9 @@ use crate::{
 
 #[path = "plain/acquire.rs"]
 mod acquire;
-mod append;
 #[path = "plain/audit.rs"]
 mod audit;
+mod backlog;
 mod backup;
 #[path = "plain/cluster.rs"]
 mod cluster;

@@ -16,7 +16,9 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use proto_ids::{ClusterName, NamespaceId, RunId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
+use proto_ids::{
+    ClusterName, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, Timestamp, WorkflowId,
+};
 
 use crate::{
     Capabilities, Store,
@@ -24,7 +26,7 @@ use crate::{
     execution::{BranchRecord, CurrentRecord, HistoryNode, ItemRowKey, OutboxRow},
     namespace::NamespaceRecord,
     shard::ShardRecord,
-    task_queue::{TaskQueueKey, TaskQueueRecord},
+    task_queue::{Position, TaskQueueKey},
     visibility::{VisibilityRecord, VisibilityWrite},
 };
 
@@ -71,8 +73,8 @@ struct State {
     /// Rows that are trimmed and not deleted yet.
     trimmed_outbox: Vec<(ShardId, TaskId)>,
     trimmed_timers: Vec<(ShardId, Timestamp, TaskId)>,
-    task_queues: BTreeMap<TaskQueueKey, TaskQueueRecord>,
-    backlog: BTreeMap<(TaskQueueKey, TaskId), Bytes>,
+    task_queues: BTreeMap<TaskQueueKey, RangeId>,
+    backlog: BTreeMap<(TaskQueueKey, Position), Bytes>,
     namespaces: BTreeMap<NamespaceId, NamespaceRecord>,
     namespace_version: i64,
     clusters: BTreeMap<ClusterName, ClusterRecord>,

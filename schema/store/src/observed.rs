@@ -27,7 +27,7 @@ use crate::{
     record::*,
     shard::*,
     spill::*,
-    task_queue::*,
+    task_queue::{self, *},
     visibility::{self, *},
 };
 
@@ -231,9 +231,9 @@ observe!(ShardStore, Main, {
 observe!(TaskQueueStore, Main, {
     task_queue_acquire(keys: &BTreeSet<TaskQueueKey>) -> Acquired, StoreError, "GetTaskQueue";
     task_queue_append(appends: Vec<BacklogAppend>) -> (), StoreError, "CreateTasks";
-    task_queue_read(key: &TaskQueueKey, after: TaskId, limit: usize) -> Vec<BacklogTask>, StoreError, "GetTasks";
-    task_queue_count(key: &TaskQueueKey, after: TaskId) -> i64, StoreError, "CountTasks";
-    task_queue_ack(key: &TaskQueueKey, range: RangeId, ack: TaskId) -> (), StoreError, "UpdateTaskQueue";
+    task_queue_read(key: &TaskQueueKey, from: task_queue::Position, limit: usize) -> Vec<BacklogTask>, StoreError, "GetTasks";
+    task_queue_range(key: &TaskQueueKey) -> Option<RangeId>, StoreError, "GetTaskQueue";
+    task_queue_delete(key: &TaskQueueKey, range: RangeId, positions: &BTreeSet<task_queue::Position>) -> (), StoreError, "UpdateTaskQueue";
     task_queue_delete_all(namespace_id: &NamespaceId) -> (), StoreError, "DeleteTaskQueue";
 });
 

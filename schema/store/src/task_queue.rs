@@ -20,23 +20,56 @@ pub struct TaskQueueKey {
     pub kind: i32,
 }
 
-/// A task queue's row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TaskQueueRecord {
-    /// Ownership generation.
-    pub range: RangeId,
-    /// Tasks at or below are done.
-    pub ack: TaskId,
+/// The new ranges of task queues that were just taken. A range is a generation of ownership.
+pub type Acquired = BTreeMap<TaskQueueKey, RangeId>;
+
+/// Where a task is in its backlog. Positions sort in dispatch order.
+///
+/// Releases before 0.6.0 store only the id. Their tasks have priority 0 and turn 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// Lower numbers are dispatched first.
+    pub priority: i32,
+    /// The task's turn among the fairness keys; 0 if keys do not take turns.
+    pub turn: i64,
+    /// Unique in the queue, and rising with each append.
+    pub task_id: TaskId,
 }
 
-/// The rows of task queues that were just taken.
-pub type Acquired = BTreeMap<TaskQueueKey, TaskQueueRecord>;
+impl Position {
+    /// The lowest position of a priority.
+    pub fn first_of(priority: i32) -> Self {
+        Self {
+            priority,
+            ..Self::default()
+        }
+    }
+
+    /// The position of a task in the form of releases before 0.6.0.
+    pub fn unordered(task_id: TaskId) -> Self {
+        Self {
+            task_id,
+            ..Self::default()
+        }
+    }
+
+    /// Whether the position has only an id.
+    pub fn is_unordered(self) -> bool {
+        self.priority == 0
+    }
+
+    /// The lowest position above this one.
+    pub fn next(self) -> Self {
+        let task_id = TaskId::new(self.task_id.get().saturating_add(1));
+        Self { task_id, ..self }
+    }
+}
 
 /// A task in the backlog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BacklogTask {
-    /// Its id, rising.
-    pub task_id: TaskId,
+    /// It never changes. To move a task, append a copy and delete the original.
+    pub position: Position,
     /// The task.
     pub data: Bytes,
 }
@@ -55,7 +88,7 @@ pub struct BacklogAppend {
 /// Task queues.
 #[async_trait]
 pub trait TaskQueueStore: Send + Sync + 'static {
-    /// Takes the queues, a thousand at most: raises the range of each by one, creating its row at first. Answers with the rows of
+    /// Takes the queues, a thousand at most: raises the range of each by one, creating its row at first. Returns the ranges of
     /// all. After an error any of them may have been taken.
     async fn task_queue_acquire(
         &self,
@@ -66,23 +99,23 @@ pub trait TaskQueueStore: Send + Sync + 'static {
     /// otherwise than well can be appended again.
     async fn task_queue_append(&self, appends: Vec<BacklogAppend>) -> Result<(), StoreError>;
 
-    /// Tasks above `after`, in order.
+    /// Returns the first `limit` tasks at or above `from`, in the order of their positions.
     async fn task_queue_read(
         &self,
         key: &TaskQueueKey,
-        after: TaskId,
+        from: Position,
         limit: usize,
     ) -> Result<Vec<BacklogTask>, StoreError>;
 
-    /// How many tasks there are above `after`.
-    async fn task_queue_count(&self, key: &TaskQueueKey, after: TaskId) -> Result<i64, StoreError>;
+    /// Returns the range of the queue's owner, or `None` if the queue was never acquired.
+    async fn task_queue_range(&self, key: &TaskQueueKey) -> Result<Option<RangeId>, StoreError>;
 
-    /// Notes that tasks at or below `ack` are done and deletes them. Fenced by the range.
-    async fn task_queue_ack(
+    /// Deletes tasks, a thousand at most, and ignores those that are missing. Fenced by the range.
+    async fn task_queue_delete(
         &self,
         key: &TaskQueueKey,
         range: RangeId,
-        ack: TaskId,
+        positions: &BTreeSet<Position>,
     ) -> Result<(), StoreError>;
 
     /// Removes all queues of a namespace, with their tasks, whoever holds them.

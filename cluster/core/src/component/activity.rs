@@ -29,7 +29,7 @@ pub(crate) use self::{
     attempt::{set_request_ids, set_worker_version, start_eager},
     describe::{activity_state, paused_types},
     options::{check_priority, is_same_priority, snake_case},
-    priority::validate_priority,
+    priority::{requeue_inheriting, validate_priority},
     record::{pause, read_pause},
     schedule::scheduled,
     state::Earlier,

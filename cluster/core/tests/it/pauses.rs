@@ -213,6 +213,55 @@ fn a_runs_priority_changes_with_an_event_and_its_task_is_queued_again() {
 }
 
 #[test]
+fn a_changed_priority_requeues_the_waiting_activities_that_inherit_it() {
+    let priority = |priority_key| {
+        Some(Priority {
+            priority_key,
+            ..Default::default()
+        })
+    };
+    let mut with_own = activity("own");
+    with_own.priority = priority(4);
+    let mut run = Run::new();
+    run.poll().complete(vec![
+        schedule(activity("started")),
+        schedule(activity("inherits")),
+        schedule(with_own),
+    ]);
+    run.start_activity();
+    let before = run.tasks.len();
+    run.must(UpdateWorkflowOptions {
+        options: WorkflowExecutionOptions {
+            priority: priority(1),
+            ..Default::default()
+        },
+        paths: vec!["priority".into()],
+        identity: "operator".into(),
+    });
+    let requeued = run.tasks[before..]
+        .iter()
+        .filter_map(|task| match task.kind {
+            TaskKind::ActivityRetry {
+                scheduled_event_id,
+                stamp,
+                ..
+            } => Some((scheduled_event_id, stamp)),
+            _ => None,
+        });
+    let inherits = EventId::new(6);
+    assert_eq!(Vec::from_iter(requeued), [(inherits, 1)]);
+    let start = |stamp| StartActivity {
+        scheduled_event_id: inherits,
+        attempt: 1,
+        stamp,
+        request_id: "poll".into(),
+        identity: "worker".into(),
+    };
+    assert_eq!(run.ask(start(0)), Err(Refusal::ActivityNotFound));
+    run.must(start(1));
+}
+
+#[test]
 fn pause_request_ids_are_stored_from_level_3_and_not_sent_as_signals() {
     use cluster_core::{Limits, component::signal::PauseRequest};
 

@@ -98,11 +98,8 @@ impl ServeHere for GetTaskQueueTasksRequest {
             task_queue: self.task_queue.clone(),
             ..Default::default()
         };
-        let after_task_id = match <[u8; 8]>::try_from(self.next_page_token.as_ref()) {
-            Ok(token) => i64::from_be_bytes(token),
-            Err(_) if self.next_page_token.is_empty() => self.min_task_id.saturating_sub(1),
-            Err(_) => return Err(status::invalid_argument("Invalid NextPageToken.")),
-        };
+        let after = read_token(&self.next_page_token)
+            .ok_or_else(|| status::invalid_argument("Invalid NextPageToken."))?;
         let limit = match u32::try_from(self.batch_size) {
             Ok(0) | Err(_) => PAGE_MAX,
             Ok(asked) => asked.min(PAGE_MAX),
@@ -111,18 +108,45 @@ impl ServeHere for GetTaskQueueTasksRequest {
             namespace_id: stored(host, &self.namespace).await?.id.to_string(),
             task_queue: queue_of(host, &self.namespace, &root)?,
             task_queue_type: kind(self.task_queue_type()),
-            after_task_id,
+            after_priority: Some(after.priority),
+            after_turn: after.turn,
+            after_task_id: after.task_id,
             limit,
         };
         let mut tasks = host.matching.read_backlog(request).await?.tasks;
-        tasks.retain(|task| self.max_task_id == 0 || task.task_id < self.max_task_id);
-        let last = tasks.get(limit as usize - 1);
-        let token = last.map(|last| last.task_id.to_be_bytes().to_vec());
+        let token = tasks.get(limit as usize - 1).map(token_after);
+        // Tasks come in dispatch order, so any page can have ids outside the range.
+        tasks.retain(|task| {
+            self.min_task_id <= task.task_id
+                && (self.max_task_id == 0 || task.task_id < self.max_task_id)
+        });
         Ok(GetTaskQueueTasksResponse {
             next_page_token: token.unwrap_or_default().into(),
             tasks: tasks.into_iter().map(allocated).collect(),
         })
     }
+}
+
+fn token_after(task: &matching::BacklogTask) -> Vec<u8> {
+    let fields = [task.priority.into(), task.turn, task.task_id];
+    fields.map(i64::to_be_bytes).concat()
+}
+
+/// Returns the position of the last task of the previous page.
+fn read_token(token: &[u8]) -> Option<matching::BacklogTask> {
+    let [priority, turn, task_id] = match token.as_chunks() {
+        ([], []) => [0; 3],
+        // The token of releases before 0.6.0.
+        ([task_id], []) => [0, 0, i64::from_be_bytes(*task_id)],
+        (&[priority, turn, task_id], []) => [priority, turn, task_id].map(i64::from_be_bytes),
+        _ => return None,
+    };
+    Some(matching::BacklogTask {
+        priority: priority.try_into().ok()?,
+        turn,
+        task_id,
+        task: None,
+    })
 }
 
 fn allocated(stored: matching::BacklogTask) -> AllocatedTaskInfo {

@@ -249,6 +249,8 @@ impl World {
             tasks: tasks.child("history"),
         }));
         matching.set_local(MatchingService::new(MatchingDeps {
+            format_level: Arc::new(|| proto_ids::FormatLevel::LATEST),
+            orders_backlogs_from: proto_ids::FormatLevel::V1,
             backlog_writers: 1,
             store: store.store().task_queue,
             matching: matching.clone(),

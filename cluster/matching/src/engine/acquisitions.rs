@@ -5,9 +5,10 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_rpc::status;
 use cluster_runtime::task::{TaskKind, Tasks};
+use proto_ids::RangeId;
 use schema_store::{
     StoreError,
-    task_queue::{Acquired, TaskQueueKey, TaskQueueRecord, TaskQueueStore},
+    task_queue::{Acquired, TaskQueueKey, TaskQueueStore},
 };
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tonic::Status;
@@ -17,10 +18,7 @@ const BATCH: usize = 256;
 /// After this a transaction is given up: its connection may have fallen silent, and all others wait behind it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-type Wanted = (
-    TaskQueueKey,
-    oneshot::Sender<Result<TaskQueueRecord, String>>,
-);
+type Wanted = (TaskQueueKey, oneshot::Sender<Result<RangeId, String>>);
 
 /// Handle of the task that acquires; it ends with the handle.
 pub(super) struct Acquisitions(mpsc::Sender<Wanted>);
@@ -36,8 +34,8 @@ impl Acquisitions {
         Self(send)
     }
 
-    /// The queue's row, with a range that nobody has had. A caller that leaves may have acquired it all the same.
-    pub(super) async fn acquire(&self, key: TaskQueueKey) -> Result<TaskQueueRecord, Status> {
+    /// Returns a range that no owner has had. A caller that leaves may have acquired it all the same.
+    pub(super) async fn acquire(&self, key: TaskQueueKey) -> Result<RangeId, Status> {
         let (done, answer) = oneshot::channel();
         let stopping = || status::unavailable("matching is shutting down");
         self.0.send((key, done)).await.map_err(|_| stopping())?;
@@ -76,14 +74,14 @@ async fn acquire(store: &dyn TaskQueueStore, wanted: &[Wanted]) -> Result<Acquir
 
 fn answer(wanted: Vec<Wanted>, mut acquired: Result<Acquired, StoreError>) {
     for (key, done) in wanted {
-        let record = match &mut acquired {
+        let range = match &mut acquired {
             Ok(all) => all
                 .remove(&key)
                 .ok_or_else(|| "the store returned no row for it".to_owned()),
             Err(error) => Err(error.to_string()),
         };
         // A caller that left does not need to know.
-        let _ = done.send(record);
+        let _ = done.send(range);
     }
 }
 
@@ -92,8 +90,8 @@ mod tests {
     use async_trait::async_trait;
     use futures::future::join_all;
     use parking_lot::Mutex;
-    use proto_ids::{NamespaceId, RangeId, TaskId};
-    use schema_store::task_queue::{BacklogAppend, BacklogTask};
+    use proto_ids::NamespaceId;
+    use schema_store::task_queue::{BacklogAppend, BacklogTask, Position};
 
     use super::*;
 
@@ -125,21 +123,21 @@ mod tests {
         async fn task_queue_read(
             &self,
             _: &TaskQueueKey,
-            _: TaskId,
+            _: Position,
             _: usize,
         ) -> Result<Vec<BacklogTask>, StoreError> {
             unreachable!()
         }
 
-        async fn task_queue_count(&self, _: &TaskQueueKey, _: TaskId) -> Result<i64, StoreError> {
+        async fn task_queue_range(&self, _: &TaskQueueKey) -> Result<Option<RangeId>, StoreError> {
             unreachable!()
         }
 
-        async fn task_queue_ack(
+        async fn task_queue_delete(
             &self,
             _: &TaskQueueKey,
             _: RangeId,
-            _: TaskId,
+            _: &std::collections::BTreeSet<Position>,
         ) -> Result<(), StoreError> {
             unreachable!()
         }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use cluster_membership::Ring;
 use tokio::{sync::watch, time::Instant};
 
-/// How often it is looked whether others have written to the queues of this process.
+/// How often it is looked whether others have acquired the queues of this process.
 const LOOK: Duration = Duration::from_secs(60);
 /// The same for a while after the owners changed: others may learn of it later than this process.
 const LOOK_SOON: Duration = Duration::from_secs(5);

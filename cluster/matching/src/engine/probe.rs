@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use proto_ids::TaskId;
 use proto_messages::meridian::{history::v1::ProbeHostResponse, matching::v1::AddTaskRequest};
-use schema_store::task_queue::TaskQueueKey;
+use schema_store::task_queue::{Position, TaskQueueKey};
 use tonic::Status;
 
 use super::Engine;
@@ -22,7 +21,10 @@ impl Engine {
             name: "probe".to_owned(),
             kind: 1,
         };
-        let read = self.store.task_queue_count(&key, TaskId::default()).await;
+        let read = self
+            .store
+            .task_queue_read(&key, Position::default(), 1)
+            .await;
         read.map_err(|error| failed(format!("cannot read the database: {error}")))?;
         let (clock, stored) = (self.env.clock.clone(), Default::default());
         let queue = Arc::new(Queue::new(

@@ -3,6 +3,7 @@
 //! Each version of a task queue has its own queue and backlog, on the host of the unversioned
 //! queue. When the routing changes, a scan moves the affected tasks between those backlogs. It
 //! copies a task before it settles the original, so a crash leaves a duplicate, which history rejects.
+//! The same scan moves tasks within a backlog if they are not stored in the current dispatch order.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use cluster_deployments::{Route, Version, version};
 use cluster_rpc::status;
 use cluster_runtime::TaskKind;
 use futures::future::join_all;
-use proto_ids::{NamespaceId, TaskId, maps::HashMap};
+use proto_ids::{NamespaceId, maps::HashMap};
 use proto_messages::{
     meridian::{matching::v1::AddTaskRequest, record::v1::VersionDirective},
     temporal::api::{
@@ -18,17 +19,14 @@ use proto_messages::{
         taskqueue::v1::TaskQueue,
     },
 };
-use schema_store::task_queue::{BacklogTask, TaskQueueKey};
+use schema_store::task_queue::{Position, TaskQueueKey};
 use tonic::Status;
 
-use super::{Engine, decode};
+use super::{Engine, unreadable};
 use crate::{
-    queue::{Class, Part, Queue, ScanScope},
-    task::Waiting,
+    matcher::Place,
+    queue::{Part, Queue, ScanScope},
 };
-
-/// Tasks that a scan reads and moves at a time.
-const SCAN_PAGE: usize = 256;
 
 /// Returns the stored key of a version's queue. The suffix makes the name unambiguous, and differs
 /// from that of a partition.
@@ -110,10 +108,11 @@ impl Engine {
         &self,
         queue: &Arc<Queue>,
         task: AddTaskRequest,
+        held_at: Option<Place>,
     ) -> Result<(), Status> {
         let before = self.route(queue.base());
         let is_misplaced = before.is_some() && self.is_misplaced(queue, &task);
-        self.backlog.append(queue.clone(), task).await?;
+        self.backlog.append(queue.clone(), task, held_at).await?;
         if is_misplaced || before != self.route(queue.base()) {
             queue.request_scan();
         }
@@ -128,8 +127,8 @@ impl Engine {
         keys.filter_map(|key| self.loaded(key)).collect()
     }
 
-    /// Adds a version's queue to the index of [`Self::family`]. All members share their rate limits.
-    pub(super) fn join_family(&self, queue: &Queue) {
+    /// Makes the queue share its rate limits with the other versions.
+    pub(super) fn share_pace(&self, queue: &Queue) {
         if queue.part == Part::Root {
             let mut all = self.paces.lock();
             let known = all.entry(queue.base().clone()).or_default();
@@ -137,6 +136,10 @@ impl Engine {
             *known = Arc::downgrade(&pace);
             queue.share_pace(pace);
         }
+    }
+
+    /// Adds a version's queue to the index of [`Self::family`].
+    pub(super) fn join_family(&self, queue: &Queue) {
         if queue.version().is_some() {
             let mut index = self.version_keys.lock();
             index
@@ -165,16 +168,14 @@ impl Engine {
         let versions: Vec<_> = versions.map(Some).chain([None]).collect();
         for version in versions {
             let key = stored_key(base, version);
-            if self.loaded(&key).is_none()
-                && !self.read(&key, TaskId::default(), 1).await?.is_empty()
-            {
+            if self.loaded(&key).is_none() && self.has_rows(&key).await? {
                 self.queue(base, version, Part::Root, &base.name).await?;
             }
         }
         Ok(())
     }
 
-    /// Scans the queue's backlog in the background if the routing has changed since the last scan.
+    /// Scans the queue's backlog in the background if the routing or the order has changed since the last scan.
     ///
     /// `loading` has the routes for which a queue of this sweep already loads the backlogs of all versions.
     pub(super) fn reroute(
@@ -184,25 +185,24 @@ impl Engine {
     ) {
         let route = self.route(queue.base());
         let route = route.filter(|_| queue.part == Part::Root);
-        let begin = |route: Arc<Route>| Some((queue.begin_scan(route.clone())?, route));
-        let Some((mut scope, route)) = route.and_then(begin) else {
+        let Some(mut scope) = queue.begin_scan(route.clone()) else {
             return;
         };
         if scope == ScanScope::AllBacklogs
+            && let Some(route) = route
             && let Some(loaded) = loading.insert(queue.base().clone(), route.clone())
             && Arc::ptr_eq(&loaded, &route)
         {
             scope = ScanScope::OwnBacklog;
         }
-        let (acknowledged, stored) = queue.ids();
-        if scope == ScanScope::OwnBacklog && stored <= acknowledged {
+        if scope == ScanScope::OwnBacklog && !queue.has_stored_tasks() {
             return queue.end_scan();
         }
         let (engine, queue) = (self.clone(), queue.clone());
         self.tasks.spawn(TaskKind::Background, "backlog-reroute", async move {
             if let Some(Err(error)) = engine.stopping().run_until_cancelled(engine.scan(&queue, scope)).await {
                 tracing::warn!(task_queue = %queue.key.name, %error, "cannot reroute the backlog; retrying");
-                queue.request_scan();
+                queue.retry_scan();
             }
             queue.end_scan();
         });
@@ -212,50 +212,88 @@ impl Engine {
         if scope == ScanScope::AllBacklogs {
             self.load_backlogs(queue.base()).await?;
         }
-        let (mut after, end) = queue.ids();
-        while after < end {
-            let rows = self.read(&queue.key, after, SCAN_PAGE).await?;
-            after = rows.last().map_or(end, |row| row.task_id);
-            let moves: Vec<_> = rows
-                .into_iter()
-                .filter_map(|row| decode(row.task_id, row.data))
-                .filter(|(id, task)| {
-                    queue.holds(*id, &Class::of(task)) && self.is_misplaced(queue, &task.request)
-                })
-                .map(|(id, task)| self.copy(queue.base(), id, task))
-                .collect();
-            let results = join_all(moves).await;
-            let moved = results.iter().flatten().cloned().collect();
-            queue.remove_moved(&moved);
+        let mut next = Some(Position::default());
+        while let Some(from) = next {
+            let page = queue
+                .read_waiting(self.store.as_ref(), from)
+                .await
+                .map_err(unreadable)?;
+            next = page.next;
+            let moves = page
+                .oldest_first()
+                .map(|(position, task)| self.move_if_needed(queue, position, task));
+            let moved = join_in_order(moves.collect()).await;
             self.read_backlog(queue);
-            results
-                .into_iter()
-                .try_for_each(|result| result.map(drop))?;
+            moved?;
         }
         Ok(())
     }
 
-    async fn copy(
+    /// Reorders a backlog of one page immediately. A longer one is left to the scan.
+    pub(super) async fn reorder_if_short(&self, queue: &Arc<Queue>) -> Result<(), Status> {
+        if !queue.needs_reorder() {
+            return Ok(());
+        }
+        let page = queue.read_waiting(self.store.as_ref(), Position::default());
+        let page = page.await.map_err(unreadable)?;
+        if page.next.is_some() {
+            return Ok(());
+        }
+        join_in_order(
+            page.oldest_first()
+                .map(|(position, task)| self.reorder(queue, position, task))
+                .collect(),
+        )
+        .await
+    }
+
+    async fn move_if_needed(
         &self,
-        base: &TaskQueueKey,
-        id: TaskId,
-        task: Waiting,
-    ) -> Result<(TaskId, Class), Status> {
-        let (class, task) = (Class::of(&task), task.request);
-        let version = self.destination_of(&task, base.kind);
+        queue: &Arc<Queue>,
+        position: Position,
+        task: &AddTaskRequest,
+    ) -> Result<(), Status> {
+        let base = queue.base();
+        if self.route(base).is_none() || !self.is_misplaced(queue, task) {
+            return self.reorder(queue, position, task).await;
+        }
+        let version = self.destination_of(task, base.kind);
         let target = self
             .queue(base, version.as_ref(), Part::Root, &base.name)
             .await?;
-        self.append(&target, task).await.map(|()| (id, class))
+        self.append(&target, task.clone(), None).await?;
+        queue.discard(position, task);
+        Ok(())
     }
 
-    async fn read(
+    async fn reorder(
         &self,
-        key: &TaskQueueKey,
-        after: TaskId,
-        limit: usize,
-    ) -> Result<Vec<BacklogTask>, Status> {
-        let rows = self.store.task_queue_read(key, after, limit).await;
-        rows.map_err(|error| status::unavailable(format!("cannot read the backlog: {error}")))
+        queue: &Arc<Queue>,
+        position: Position,
+        task: &AddTaskRequest,
+    ) -> Result<(), Status> {
+        if queue.is_out_of_order(position) {
+            self.append(queue, task.clone(), None).await?;
+            queue.discard(position, task);
+        }
+        Ok(())
     }
+
+    async fn has_rows(&self, key: &TaskQueueKey) -> Result<bool, Status> {
+        let rows = self
+            .store
+            .task_queue_read(key, Position::default(), 1)
+            .await;
+        Ok(!rows.map_err(unreadable)?.is_empty())
+    }
+}
+
+/// Runs moves concurrently, so that they share commits, and returns the first error when all have ended.
+async fn join_in_order<Move>(moves: Vec<Move>) -> Result<(), Status>
+where
+    Move: Future<Output = Result<(), Status>>,
+{
+    // If the runtime made some of the appends yield, later tasks would overtake them.
+    let results = tokio::task::unconstrained(join_all(moves));
+    results.await.into_iter().collect()
 }

@@ -10,7 +10,7 @@ use proto_messages::temporal::api::{
 };
 
 use super::{Queue, State};
-use crate::pace::Pace;
+use crate::{pace::Pace, turns::Turns};
 
 /// Tasks per second of a queue that nobody limits, as descriptions tell it.
 pub(super) const SYSTEM_LIMIT: f64 = 100_000.0;
@@ -26,7 +26,7 @@ impl Queue {
         state.limit();
         let config = state.config.clone().unwrap_or_default();
         let of_keys = rate(config.fairness_keys_rate_limit_default.as_ref());
-        state.backlog.is_keyed = of_keys.is_some() || state.matcher.turns.is_some();
+        state.update_turns();
         let mut pace = state.matcher.pace.lock();
         pace.reset();
         pace.keys.limit(of_keys, config.fairness_weight_overrides);
@@ -78,6 +78,21 @@ fn rate(limit: Option<&RateLimitConfig>) -> Option<f64> {
 }
 
 impl State {
+    /// Keys also take turns while they have rate limits. Turns and rates both follow the weights,
+    /// so tasks are then stored in the order in which the rates release them, and the tasks of a
+    /// waiting key hide no others.
+    pub(super) fn update_turns(&mut self) {
+        let limit = self
+            .config
+            .as_ref()
+            .and_then(|config| rate(config.fairness_keys_rate_limit_default.as_ref()));
+        let takes_turns = self.is_fair || limit.is_some();
+        if takes_turns != self.matcher.turns.is_some() {
+            self.matcher.turns = takes_turns.then(Turns::default);
+            self.backlog.needs_reorder |= self.backlog.has_known_tasks();
+        }
+    }
+
     fn configured_limit(&self) -> Option<f64> {
         rate(self.config.as_ref()?.queue_rate_limit.as_ref())
     }

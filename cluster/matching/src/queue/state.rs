@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use proto_ids::{TaskId, Timestamp};
+use proto_ids::Timestamp;
 
-use super::{Class, RANGE_BITS, State};
+use super::State;
 use crate::{
     matcher::Place,
     task::{Fate, Origin, Waiting},
@@ -13,19 +13,8 @@ use crate::{
 impl State {
     /// Puts a task in line for a poller.
     pub(super) fn line_up(&mut self, task: Waiting) -> Place {
+        self.advance_turns(task.priority());
         self.matcher.add_task(task.priority(), task, Waiting::terms)
-    }
-
-    /// Takes the stored tasks in a range of ids, and lines up those that fit into their windows.
-    pub(super) fn admit(
-        &mut self,
-        ids: (TaskId, TaskId),
-        tasks: impl IntoIterator<Item = (TaskId, Waiting)>,
-    ) {
-        let rows = (tasks.into_iter()).map(|(id, task)| (id, Class::of(&task), task));
-        for task in self.backlog.admit(ids, rows) {
-            self.line_up(task);
-        }
     }
 
     /// Whether the pollers need longer than `duration` for the stored tasks in memory.
@@ -39,18 +28,22 @@ impl State {
         if matches!(task.origin, Origin::Held(_)) {
             return self.complete(task, Fate::Again(why.to_owned()));
         }
-        // It was moved to another version while the poll had it.
-        if matches!(task.origin, Origin::Backlog(id) if !self.backlog.is_open(id)) {
+        let Origin::Backlog(position) = task.origin else {
+            self.matcher
+                .return_task(task.priority(), task, Waiting::terms);
             return;
+        };
+        // It is no longer open if it was moved while the poll had it.
+        if let Some(place) = self.backlog.place_mut(position) {
+            *place = self
+                .matcher
+                .return_task(task.priority(), task, Waiting::terms);
         }
-        self.matcher.return_task(task.priority(), task);
     }
 
     pub(super) fn complete(&mut self, task: Waiting, fate: Fate) {
         match task.origin {
-            Origin::Backlog(id) => {
-                self.backlog.settle(id);
-            }
+            Origin::Backlog(position) => self.backlog.finish(position),
             Origin::Held(caller) => {
                 // A caller that left does not need to know.
                 let _ = caller.send(fate);
@@ -61,10 +54,7 @@ impl State {
 
     /// Tasks that are durable and not in memory.
     pub(super) fn unread(&self) -> i64 {
-        let backlog = &self.backlog;
-        let skipped: i64 = backlog.skipped().map(|(_, count)| count).sum();
-        let range_begins = backlog.range.get() << RANGE_BITS;
-        skipped + (backlog.durable.get() - backlog.read.get().max(range_begins)).max(0)
+        self.backlog.unread.values().sum()
     }
 
     pub(super) fn backlog_count(&self) -> i64 {

@@ -142,36 +142,46 @@ async fn a_held_task_whose_poll_goes_away_returns_to_its_caller() {
     assert_eq!(queue.backlog_count(), 0);
 }
 
-#[tokio::test]
-async fn a_backlog_is_trimmed_only_when_it_had_tasks() {
-    let (key, clock) = (queue(false).key.clone(), ManualClock::new(1_000_000_000));
-    let row = (RangeId::new(2), TaskId::new(0));
-    let queue = Arc::new(Queue::new(
+pub(super) fn root_with(range: RangeId) -> Arc<Queue> {
+    let key = queue(false).key.clone();
+    let clock = ManualClock::new(1_000_000_000);
+    Arc::new(Queue::new(
         key,
         Part::Root,
         clock,
         &Overload::default(),
         "q",
-        row,
-    ));
-    let after = queue
-        .wants_read()
-        .expect("an earlier owner may have left some");
-    queue.loaded((after, queue.durable()), Vec::new());
-    assert_eq!(queue.ack_to_write(), None);
+        range,
+    ))
+}
+
+#[tokio::test]
+async fn a_backlog_is_trimmed_only_when_it_had_tasks() {
+    let store = schema_store::memory::MemoryStore::new().store().task_queue;
+    let queue = root_with(RangeId::new(2));
+    assert!(queue.wants_read(), "an earlier owner may have left some");
+    queue.refill(store.as_ref()).await.unwrap();
+    let deleted = queue.delete_finished(store.as_ref()).await;
+    deleted.expect("the store, which would refuse this range, is not called");
     assert!(!queue.is_at_rest(), "it was never counted");
     assert_eq!(queue.count_anew(), (0, 0));
     assert!(queue.is_at_rest());
 
-    let (range, id) = queue.take_ids(1).expect("an id");
-    queue.appended(id, Waiting::new(Default::default(), Origin::Backlog(id)));
+    let position = queue.take_position(&Default::default(), None).unwrap();
+    queue.appended(position, Default::default());
     assert_eq!(queue.count_anew(), (0, 1));
     let (_, task) = queue.poll("", "", "worker", None);
     task.await.expect("the task").done();
     assert_eq!(queue.count_anew(), (1, 0));
-    assert_eq!(queue.ack_to_write(), Some((range, id)));
+    queue.delete_finished(store.as_ref()).await.unwrap_err();
     assert!(!queue.is_at_rest());
-    queue.ack_written(id);
+    for _ in 0..2 {
+        store
+            .task_queue_acquire(&[queue.key.clone()].into())
+            .await
+            .unwrap();
+    }
+    queue.delete_finished(store.as_ref()).await.unwrap();
     assert!(queue.is_at_rest());
 }
 

@@ -71,10 +71,10 @@ impl Waits {
 }
 
 impl Queue {
-    /// Size, age and rates by priority, for describe. `unread` tasks are in the store alone.
-    pub(crate) fn stats_by_priority(&self, unread: i64) -> HashMap<i32, TaskQueueStats> {
+    /// Size, age and rates by priority, for describe.
+    pub(crate) fn stats_by_priority(&self) -> HashMap<i32, TaskQueueStats> {
         let now = self.now();
-        self.state.lock().stats_by_priority(now, unread)
+        self.state.lock().stats_by_priority(now)
     }
 
     /// Tasks that wait, durable or held.
@@ -97,19 +97,25 @@ impl Queue {
         (state.traffic.counted.replace(now).unwrap_or(0), now)
     }
 
-    /// Whether nothing waits, nothing did when it was last counted, and nothing is to be trimmed.
+    /// Whether nothing waits, nothing did when it was last counted, and nothing is to be deleted.
     pub(crate) fn is_at_rest(&self) -> bool {
         let state = self.state.lock();
         state.traffic.counted == Some(0)
             && state.backlog_count() == 0
             && state.matcher.tasks() == 0
-            && state.backlog.to_trim().is_none()
+            && state.backlog.is_empty()
+            && state.backlog.finished.is_empty()
     }
 
-    /// First and last id of the backlog, for describe.
+    /// The id before the oldest task in memory, and the last id of the backlog, for describe.
     pub(crate) fn ids(&self) -> (TaskId, TaskId) {
         let state = self.state.lock();
-        (state.backlog.ack_level(), state.backlog.durable)
+        let before_open = state
+            .backlog
+            .open()
+            .map(|at| TaskId::new(at.task_id.get() - 1));
+        let last = state.backlog.durable;
+        (before_open.min().unwrap_or(last), last)
     }
 
     /// Whether at least so many tasks come in a second, and all of them go on at once with polls to spare.
@@ -143,23 +149,15 @@ impl Queue {
 }
 
 impl State {
-    /// Size, age and rates by priority, when so many more are in the store alone.
-    pub(super) fn stats_by_priority(
-        &mut self,
-        now: Timestamp,
-        unread: i64,
-    ) -> HashMap<i32, TaskQueueStats> {
+    /// Size, age and rates by priority.
+    pub(super) fn stats_by_priority(&mut self, now: Timestamp) -> HashMap<i32, TaskQueueStats> {
         let mut waits: BTreeMap<i32, Waits> = BTreeMap::new();
         for task in self.matcher.waiting().filter(|task| !task.is_call()) {
             let of_priority = waits.entry(task.priority()).or_default();
             of_priority.add(created(task));
         }
-        for (priority, count) in self.backlog.skipped() {
+        for (&priority, count) in &self.backlog.unread {
             waits.entry(priority).or_default().count += count;
-        }
-        if unread > 0 {
-            // Their priorities are not known before they are read.
-            waits.entry(DEFAULT_PRIORITY).or_default().count += unread;
         }
         let mut rates: BTreeMap<i32, (f32, f32)> = BTreeMap::new();
         for (priority, meter) in &mut self.traffic.added {

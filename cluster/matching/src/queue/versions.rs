@@ -1,17 +1,15 @@
-//! The worker version that a queue serves, and the removal of tasks that moved to another version.
+//! The worker version that a queue serves, and when its backlog is scanned for tasks to move.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use cluster_deployments::{Route, Version};
 use parking_lot::Mutex;
-use proto_ids::TaskId;
 use proto_messages::temporal::api::{
     deployment::v1::WorkerDeploymentOptions, enums::v1::WorkerVersioningMode,
 };
 use schema_store::task_queue::TaskQueueKey;
 
-use super::{Class, Queue};
-use crate::task::{Origin, Waiting};
+use super::Queue;
 
 /// Boxed, so that unversioned queues stay small.
 #[derive(Debug, Default)]
@@ -28,10 +26,10 @@ struct Scan {
     is_running: bool,
 }
 
-/// What a change of the routing requires.
+/// What a scan covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ScanScope {
-    /// Versions were only added. Their own queues load the backlogs of the others.
+    /// The order changed, or versions were only added. Their own queues load the other backlogs.
     OwnBacklog,
     /// Unloaded queues of the same task queue may have misplaced tasks too.
     AllBacklogs,
@@ -67,17 +65,19 @@ impl Queue {
         })
     }
 
-    /// Returns the scan that `route` makes due, if any. The caller then calls [`Self::end_scan`].
-    pub(crate) fn begin_scan(&self, route: Arc<Route>) -> Option<ScanScope> {
+    /// Returns the scan that `route` or the order makes due, if any. The caller then calls [`Self::end_scan`].
+    pub(crate) fn begin_scan(&self, route: Option<Arc<Route>>) -> Option<ScanScope> {
         let mut scan = self.versioning.scan.lock();
         if scan.is_running {
             return None;
         }
-        let scope = match scan.route.replace(route.clone()) {
-            Some(old) if Arc::ptr_eq(&old, &route) || old == route => return None,
-            Some(old) if old.has_same_targets(&route) => ScanScope::OwnBacklog,
-            _ => ScanScope::AllBacklogs,
-        };
+        let needs_reorder = std::mem::take(&mut self.state.lock().backlog.needs_reorder);
+        let rerouted = route.and_then(|route| match scan.route.replace(route.clone()) {
+            Some(old) if Arc::ptr_eq(&old, &route) || old == route => None,
+            Some(old) if old.has_same_targets(&route) => Some(ScanScope::OwnBacklog),
+            _ => Some(ScanScope::AllBacklogs),
+        });
+        let scope = rerouted.or(needs_reorder.then_some(ScanScope::OwnBacklog))?;
         scan.is_running = true;
         Some(scope)
     }
@@ -91,25 +91,13 @@ impl Queue {
         self.versioning.scan.lock().route = None;
     }
 
-    /// Whether a stored task still waits in this queue.
-    pub(crate) fn holds(&self, id: TaskId, class: &Class) -> bool {
-        let state = self.state.lock();
-        !state.closed && (state.backlog.is_unread(id, class) || state.backlog.is_open(id))
+    /// Makes a scan due again after it failed.
+    pub(crate) fn retry_scan(&self) {
+        self.request_scan();
+        self.state.lock().backlog.needs_reorder = true;
     }
 
-    /// Settles stored tasks that are now durable in other queues.
-    pub(crate) fn remove_moved(&self, moved: &BTreeMap<TaskId, Class>) {
-        let mut state = self.state.lock();
-        let is_moved =
-            |task: &Waiting| matches!(task.origin, Origin::Backlog(id) if moved.contains_key(&id));
-        state.matcher.remove_tasks(is_moved);
-        for (id, class) in moved {
-            state.backlog.settle_moved(*id, class);
-        }
-    }
-
-    /// The number of unread rows whose tasks were moved.
-    pub(crate) fn moved_count(&self) -> i64 {
-        self.state.lock().backlog.moved_count() as i64
+    pub(crate) fn has_stored_tasks(&self) -> bool {
+        !self.state.lock().backlog.is_empty()
     }
 }

@@ -46,7 +46,8 @@ impl MatchingService {
         let mut parts = Vec::new();
         if api_request.report_stats {
             for member in &members {
-                parts.extend(member.stats_by_priority(self.engine.unread(member).await?));
+                self.engine.count_backlog(member).await?;
+                parts.extend(member.stats_by_priority());
             }
         }
         if api_request.report_stats && request.partition.is_none() && self.may_have_children(&queue)

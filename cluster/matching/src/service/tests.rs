@@ -1,5 +1,6 @@
 //! The service over the memory store, with a history that starts whatever it is asked to.
 
+mod order;
 mod precedence;
 mod rates;
 mod versions;
@@ -9,8 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use cluster_membership::{Member, Membership, Role};
 use cluster_rpc::{HistoryClient, MatchingClient};
 use cluster_runtime::{Env, Metrics, Settings, SystemClock, Tasks};
+use parking_lot::Mutex;
 use prost::Message;
-use proto_messages::meridian::history::v1::{QueryToken, RecordWorkflowTaskStartedRequest};
+use proto_ids::FormatLevel;
+use proto_messages::meridian::history::v1::{
+    self as history, CheckTaskRequest, QueryToken, RecordWorkflowTaskStartedRequest,
+};
 use proto_messages::temporal::api::{
     common::v1::{Priority, WorkflowExecution},
     enums::v1::DescribeTaskQueueMode,
@@ -41,6 +46,17 @@ struct History {
 
 #[tonic::async_trait]
 impl HistoryService for History {
+    async fn check_task(
+        &self,
+        request: Request<CheckTaskRequest>,
+    ) -> Result<Response<history::Empty>, Status> {
+        match request.into_inner().execution.unwrap().workflow_id.as_str() {
+            "gone" => Err(status::not_found("the task is obsolete")),
+            "held" => Err(status::unavailable("the shard is moving")),
+            _ => Ok(Response::new(history::Empty {})),
+        }
+    }
+
     async fn record_workflow_task_started(
         &self,
         request: Request<RecordWorkflowTaskStartedRequest>,
@@ -67,6 +83,7 @@ struct World {
     matching: Arc<MatchingService>,
     history: Arc<History>,
     tasks: Tasks,
+    format_level: Arc<Mutex<FormatLevel>>,
 }
 
 fn world(store: &MemoryStore) -> World {
@@ -80,7 +97,11 @@ fn world_with(store: &MemoryStore, registry: namespaces::Registry) -> World {
     let at = ([127, 0, 0, 1], 1).into();
     let tasks = Tasks::new("test");
     let others = MatchingClient::local();
+    let format_level = Arc::new(Mutex::new(FormatLevel::LATEST));
+    let level = format_level.clone();
     let matching = MatchingService::new(MatchingDeps {
+        format_level: Arc::new(move || *level.lock()),
+        orders_backlogs_from: FormatLevel::V6,
         backlog_writers: 3,
         matching: others.clone(),
         store: store.store().task_queue,
@@ -103,6 +124,7 @@ fn world_with(store: &MemoryStore, registry: namespaces::Registry) -> World {
         matching,
         history,
         tasks,
+        format_level,
     }
 }
 
@@ -546,10 +568,10 @@ async fn describe_counts_what_an_earlier_owner_left() {
     };
     let queues = store.store().task_queue;
     let keys = [key.clone()].into();
-    let range = queues.task_queue_acquire(&keys).await.expect("acquire")[&key].range;
+    let range = queues.task_queue_acquire(&keys).await.expect("acquire")[&key];
     let data = task_of("w", 0, prost_types::Timestamp::default()).encode_to_vec();
     let tasks = (1..=2_500).map(|id| BacklogTask {
-        task_id: proto_ids::TaskId::new(id),
+        position: Position::unordered(TaskId::new(id)),
         data: data.clone().into(),
     });
     let append = BacklogAppend {

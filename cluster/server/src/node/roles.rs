@@ -96,7 +96,10 @@ pub(super) async fn run(
         monitor: None,
     };
     if roles.contains(&Role::Matching) {
+        let clusters = context.clusters.clone();
         let service = MatchingService::new(MatchingDeps {
+            format_level: Arc::new(move || clusters.format_level()),
+            orders_backlogs_from: crate::datastore::backlog_order_level(&config.datastore),
             store: context.store.task_queue.clone(),
             backlog_writers: parallelism::writers(&BACKLOG_WRITERS, &config.datastore, context),
             history: clients.history.clone(),

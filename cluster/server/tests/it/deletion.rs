@@ -105,11 +105,7 @@ async fn a_deleted_namespace_leaves_its_name_at_once_and_its_runs_soon() {
         .task_queue_acquire(&[queue.clone()].into())
         .await
         .unwrap();
-    assert_eq!(
-        first[&queue].range.get(),
-        1,
-        "the queue is not known any more"
-    );
+    assert_eq!(first[&queue].get(), 1, "the queue is not known any more");
     stop([west]).await;
 }
 

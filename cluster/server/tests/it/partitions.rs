@@ -143,6 +143,38 @@ async fn a_backlog_stays_when_fairness_is_switched_on_and_off() {
 }
 
 #[tokio::test]
+async fn the_task_of_a_terminated_run_leaves_a_backlog_without_pollers() {
+    simulate();
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    for (count, id) in [(1, "terminated"), (2, "open")] {
+        west.workflows()
+            .start_workflow_execution(start_request(id))
+            .await
+            .unwrap();
+        west.wait_for_backlog(poll_request().task_queue, count)
+            .await;
+    }
+    let mut terminate = api::TerminateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        ..Default::default()
+    };
+    terminate
+        .workflow_execution
+        .get_or_insert_default()
+        .workflow_id = "terminated".into();
+    west.workflows()
+        .terminate_workflow_execution(terminate)
+        .await
+        .unwrap();
+    // The clock is simulated.
+    tokio::time::sleep(std::time::Duration::from_secs(40)).await;
+    west.wait_for_backlog(poll_request().task_queue, 1).await;
+    assert_eq!(polled(&west).await, "open");
+    stop([west]).await;
+}
+
+#[tokio::test]
 async fn every_host_knows_what_a_queue_is_configured_with() {
     simulate();
     let folder = tempfile::tempdir().unwrap();

@@ -1,11 +1,11 @@
-//! Acquires task queues and appends to them. Both lock the queues' rows in key order.
+//! Acquires task queues, and appends and deletes their tasks. Queues are locked in key order.
 
 use std::collections::BTreeSet;
 
-use proto_ids::{RangeId, TaskId};
+use proto_ids::RangeId;
 use schema_store::{
     StoreError,
-    task_queue::{Acquired, BacklogAppend, TaskQueueKey, TaskQueueRecord, fenced},
+    task_queue::{Acquired, BacklogAppend, Position, TaskQueueKey, fenced},
 };
 use sqlx::mysql::MySqlRow;
 
@@ -18,6 +18,22 @@ use super::{
 use crate::{literal::literals, text::Text};
 
 impl Backend {
+    pub(super) async fn delete_tasks(
+        &self,
+        key: &TaskQueueKey,
+        positions: &BTreeSet<Position>,
+    ) -> Result<(), StoreError> {
+        let ids = positions.iter().map(|position| position.task_id);
+        let mut script = Script::new("delete tasks");
+        script.delete(
+            "backlog_task",
+            "namespace_id = ? AND name = ? AND kind = ? AND task_id = ?",
+            ids.map(|id| literals![&key.namespace_id, &key.name, key.kind, id]),
+        );
+        let tx = self.db.begin().await?;
+        tx.commit_with(script).await.map_err(fail_write)
+    }
+
     pub(super) async fn acquire_queues(
         &self,
         keys: &BTreeSet<TaskQueueKey>,
@@ -44,7 +60,7 @@ impl Backend {
         let stored: Acquired = rows.iter().map(queue_of).collect::<Result<_, _>>()?;
         let mut rows = Vec::new();
         for BacklogAppend { key, range, tasks } in &appends {
-            if stored.get(key).is_none_or(|queue| queue.range != *range) {
+            if stored.get(key) != Some(range) {
                 return Err(fenced(key, *range));
             }
             rows.extend(tasks.iter().map(|task| {
@@ -52,7 +68,9 @@ impl Backend {
                     &key.namespace_id,
                     &key.name,
                     key.kind,
-                    task.task_id,
+                    task.position.task_id,
+                    task.position.priority,
+                    task.position.turn,
                     &task.data
                 ]
             }));
@@ -61,7 +79,7 @@ impl Backend {
         script.upsert(
             "backlog_task",
             "namespace_id, name, kind, task_id",
-            "data",
+            "priority, turn, data",
             rows,
         );
         tx.commit_with(script).await.map_err(fail_write)
@@ -72,20 +90,19 @@ impl Backend {
 fn lock_queues<'a>(script: &mut Script, keys: impl IntoIterator<Item = &'a TaskQueueKey>) {
     script.lock(
         Lock::Shared,
-        "SELECT namespace_id, name, kind, range_id, ack FROM task_queue",
+        "SELECT namespace_id, name, kind, range_id FROM task_queue",
         "namespace_id = ? AND name = ? AND kind = ?",
         keys.into_iter()
             .map(|key| literals![&key.namespace_id, &key.name, key.kind]),
     );
 }
 
-fn queue_of(row: &MySqlRow) -> Result<(TaskQueueKey, TaskQueueRecord), StoreError> {
-    let (Text(namespace_id), Text(name), kind, range, ack) = decode(row)?;
+fn queue_of(row: &MySqlRow) -> Result<(TaskQueueKey, RangeId), StoreError> {
+    let (Text(namespace_id), Text(name), kind, range) = decode(row)?;
     let key = TaskQueueKey {
         namespace_id: namespace_id.into(),
         name,
         kind,
     };
-    let (range, ack) = (RangeId::new(range), TaskId::new(ack));
-    Ok((key, TaskQueueRecord { range, ack }))
+    Ok((key, RangeId::new(range)))
 }

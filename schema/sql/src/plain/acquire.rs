@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use proto_ids::{RangeId, TaskId};
+use proto_ids::RangeId;
 use schema_store::{
     StoreError,
-    task_queue::{Acquired, TaskQueueKey, TaskQueueRecord},
+    task_queue::{Acquired, TaskQueueKey},
 };
 use sqlx::AssertSqlSafe;
 
@@ -22,7 +22,7 @@ impl Backend {
         let sql = format!(
             "INSERT INTO task_queue (namespace_id, name, kind, range_id, ack) VALUES {}
              ON CONFLICT (namespace_id, name, kind) DO UPDATE SET range_id = task_queue.range_id + 1
-             RETURNING namespace_id, name, kind, range_id, ack",
+             RETURNING namespace_id, name, kind, range_id",
             rows.join(", ")
         );
         let mut query = sqlx::query_as(AssertSqlSafe(sql)).persistent(false);
@@ -33,20 +33,17 @@ impl Backend {
                 .bind(i64::from(key.kind));
         }
         let mut tx = self.db.begin().await?;
-        let rows: Vec<(String, String, i64, i64, i64)> =
+        let rows: Vec<(String, String, i64, i64)> =
             query.fetch_all(tx.conn()).await.map_err(fail)?;
         tx.commit().await?;
-        let acquired = rows
-            .into_iter()
-            .map(|(namespace_id, name, kind, range, ack)| {
-                let key = TaskQueueKey {
-                    namespace_id: namespace_id.into(),
-                    name,
-                    kind: i32::try_from(kind).unwrap_or_default(),
-                };
-                let (range, ack) = (RangeId::new(range), TaskId::new(ack));
-                (key, TaskQueueRecord { range, ack })
-            });
+        let acquired = rows.into_iter().map(|(namespace_id, name, kind, range)| {
+            let key = TaskQueueKey {
+                namespace_id: namespace_id.into(),
+                name,
+                kind: i32::try_from(kind).unwrap_or_default(),
+            };
+            (key, RangeId::new(range))
+        });
         Ok(acquired.collect())
     }
 }

@@ -1,4 +1,4 @@
-//! Matching's backlog, apart from appends.
+//! Matching's backlog, apart from the statements that append and delete tasks.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,13 @@ use async_trait::async_trait;
 use proto_ids::{NamespaceId, RangeId, TaskId};
 use schema_store::{
     StoreError,
-    task_queue::{Acquired, BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueStore, fenced},
+    task_queue::{
+        Acquired, BacklogAppend, BacklogTask, Position, TaskQueueKey, TaskQueueStore, fenced,
+    },
 };
 
-use super::{Backend, execution::limit_of, fail};
+use super::{Backend, DIALECT, execution::limit_of, fail};
+use crate::visibility_sql::Dialect;
 
 #[async_trait]
 impl TaskQueueStore for Backend {
@@ -30,75 +33,80 @@ impl TaskQueueStore for Backend {
     async fn task_queue_read(
         &self,
         key: &TaskQueueKey,
-        after: TaskId,
+        from: Position,
         limit: usize,
     ) -> Result<Vec<BacklogTask>, StoreError> {
         let mut conn = self.db.read().await?;
-        let rows = sqlx::query_as(
-            "SELECT task_id, data FROM backlog_task
-             WHERE namespace_id = $1 AND name = $2 AND kind = $3 AND task_id > $4 ORDER BY task_id LIMIT CAST($5 AS BIGINT)",
-        )
-        .bind(key.namespace_id.as_str())
-        .bind(&key.name)
-        .bind(i64::from(key.kind))
-        .bind(after.get())
-        .bind(limit_of(limit))
-        .fetch_all(&mut *conn);
-        let rows: Vec<(i64, Vec<u8>)> = rows.await.map_err(fail)?;
-        let task = |(task_id, data): (i64, Vec<u8>)| BacklogTask {
-            task_id: TaskId::new(task_id),
-            data: data.into(),
+        let priority = i64::from(from.priority);
+        let query = match DIALECT {
+            // MySQL does not seek to a row comparison.
+            Dialect::MySql => sqlx::query_as(
+                "SELECT priority, turn, task_id, data FROM backlog_task FORCE INDEX (backlog_task_by_position)
+                 WHERE (priority > ? OR (priority = ? AND turn > ?) OR (priority = ? AND turn = ? AND task_id >= ?))
+                     AND namespace_id = ? AND name = ? AND kind = ?
+                 ORDER BY priority, turn, task_id LIMIT ?",
+            )
+            .bind(priority)
+            .bind(priority)
+            .bind(from.turn),
+            Dialect::Postgres => sqlx::query_as(
+                "SELECT priority, turn, task_id, data FROM read_backlog($1, $2, $3, $4, $5, $6, $7)
+                 ORDER BY priority, turn, task_id",
+            ),
+            Dialect::Sqlite => sqlx::query_as(
+                "SELECT priority, turn, task_id, data FROM backlog_task INDEXED BY backlog_task_by_position
+                 WHERE (priority, turn, task_id) >= ($1, $2, $3) AND namespace_id = $4 AND name = $5 AND kind = $6
+                 ORDER BY priority, turn, task_id LIMIT $7",
+            ),
         };
-        Ok(rows.into_iter().map(task).collect())
-    }
-
-    async fn task_queue_count(&self, key: &TaskQueueKey, after: TaskId) -> Result<i64, StoreError> {
-        let mut conn = self.db.read().await?;
-        let row = sqlx::query_as(
-            "SELECT count(*) FROM backlog_task
-             WHERE namespace_id = $1 AND name = $2 AND kind = $3 AND task_id > $4",
-        )
-        .bind(key.namespace_id.as_str())
-        .bind(&key.name)
-        .bind(i64::from(key.kind))
-        .bind(after.get())
-        .fetch_one(&mut *conn);
-        let (count,): (i64,) = row.await.map_err(fail)?;
-        Ok(count)
-    }
-
-    async fn task_queue_ack(
-        &self,
-        key: &TaskQueueKey,
-        range: RangeId,
-        ack: TaskId,
-    ) -> Result<(), StoreError> {
-        let mut tx = self.db.begin().await?;
-        let held = sqlx::query(
-            "UPDATE task_queue SET ack = CASE WHEN ack < $1 THEN $2 ELSE ack END
-             WHERE namespace_id = $3 AND name = $4 AND kind = $5 AND range_id = $6",
-        )
-        .bind(ack.get())
-        .bind(ack.get())
-        .bind(key.namespace_id.as_str())
-        .bind(&key.name)
-        .bind(i64::from(key.kind))
-        .bind(range.get())
-        .execute(tx.conn())
-        .await
-        .map_err(fail)?;
-        if held.rows_affected() == 0 {
-            return Err(fenced(key, range));
-        }
-        sqlx::query("DELETE FROM backlog_task WHERE namespace_id = $1 AND name = $2 AND kind = $3 AND task_id <= $4")
+        let rows = query
+            .bind(priority)
+            .bind(from.turn)
+            .bind(from.task_id.get())
             .bind(key.namespace_id.as_str())
             .bind(&key.name)
             .bind(i64::from(key.kind))
-            .bind(ack.get())
-            .execute(tx.conn())
-            .await
-            .map_err(fail)?;
-        tx.commit().await
+            .bind(limit_of(limit))
+            .fetch_all(&mut *conn);
+        let rows: Vec<(i64, i64, i64, Vec<u8>)> = rows.await.map_err(fail)?;
+        let tasks = rows
+            .into_iter()
+            .map(|(priority, turn, task_id, data)| BacklogTask {
+                position: Position {
+                    priority: priority as i32,
+                    turn,
+                    task_id: TaskId::new(task_id),
+                },
+                data: data.into(),
+            });
+        Ok(tasks.collect())
+    }
+
+    async fn task_queue_range(&self, key: &TaskQueueKey) -> Result<Option<RangeId>, StoreError> {
+        let mut conn = self.db.read().await?;
+        let row = sqlx::query_as(
+            "SELECT range_id FROM task_queue WHERE namespace_id = $1 AND name = $2 AND kind = $3",
+        )
+        .bind(key.namespace_id.as_str())
+        .bind(&key.name)
+        .bind(i64::from(key.kind))
+        .fetch_optional(&mut *conn);
+        let row: Option<(i64,)> = row.await.map_err(fail)?;
+        Ok(row.map(|(range,)| RangeId::new(range)))
+    }
+
+    async fn task_queue_delete(
+        &self,
+        key: &TaskQueueKey,
+        range: RangeId,
+        positions: &BTreeSet<Position>,
+    ) -> Result<(), StoreError> {
+        // The check needs no lock. If the queue moves before the deletion, the tasks are still
+        // finished, and the new owner's tasks have other ids.
+        if self.task_queue_range(key).await? != Some(range) {
+            return Err(fenced(key, range));
+        }
+        self.delete_tasks(key, positions).await
     }
 
     async fn task_queue_delete_all(&self, namespace_id: &NamespaceId) -> Result<(), StoreError> {

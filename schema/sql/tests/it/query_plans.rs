@@ -1,5 +1,8 @@
 //! PostgreSQL keeps a plan until a table's next analysis, however much the table grows meanwhile.
 
+use proto_ids::TaskId;
+use schema_store::task_queue::{Position, TaskQueueKey};
+
 use crate::{acquire, creation, deletion, postgres::wait_for_no_connection, server::Server};
 
 const TABLES: [&str; 5] = ["run", "run_item", "current_run", "outbox", "timer"];
@@ -55,4 +58,52 @@ async fn commits_scan_no_table_that_was_analyzed_while_nearly_empty() {
         let read: i64 = server.value("plans", &sql).await;
         assert!((1..ROWS).contains(&read), "read {read} rows of {table}");
     }
+}
+
+#[tokio::test]
+async fn a_backlog_that_was_analyzed_while_nearly_empty_is_not_scanned() {
+    const TASKS: i64 = 20_000;
+    let Some(server) = Server::start_with(|_| vec!["autovacuum=off".into()]).await else {
+        return;
+    };
+    server.run("postgres", "CREATE DATABASE plans").await;
+    let mut options = server.options("plans");
+    options.auto_setup = true;
+    let queues = schema_sql::open(options).await.expect("open").task_queue;
+    let key = TaskQueueKey {
+        namespace_id: "ns".into(),
+        name: "q".into(),
+        kind: 1,
+    };
+    let range = queues
+        .task_queue_acquire(&[key.clone()].into())
+        .await
+        .expect("acquire")[&key];
+    let insert = "INSERT INTO backlog_task SELECT 'ns', 'q', 1, n, '', 3, 0 FROM generate_series";
+    let middle = Position {
+        task_id: TaskId::new(TASKS / 2),
+        ..Position::first_of(3)
+    };
+    for sql in [
+        format!("{insert}(0, 0) AS n; ANALYZE"),
+        format!("{insert}(1, {TASKS}) AS n"),
+    ] {
+        server.run("plans", &sql).await;
+        for _ in 0..10 {
+            let tasks = queues
+                .task_queue_read(&key, middle, 500)
+                .await
+                .expect("read");
+            let positions = tasks.iter().map(|task| task.position).collect();
+            queues
+                .task_queue_delete(&key, range, &positions)
+                .await
+                .expect("delete");
+        }
+    }
+    drop(queues);
+    wait_for_no_connection(&server, "plans").await;
+    let sql = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'backlog_task'";
+    let read: i64 = server.value("plans", sql).await;
+    assert!((1..TASKS).contains(&read), "read {read} rows");
 }

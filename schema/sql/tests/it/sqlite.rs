@@ -145,22 +145,22 @@ async fn schema_commands() {
     };
     assert_eq!(
         versions(schema_status(&options).await.expect("status")),
-        vec![(0, 8), (0, 6)]
+        vec![(0, 9), (0, 6)]
     );
     assert_eq!(
         versions(schema_setup(&options).await.expect("setup")),
-        vec![(8, 8), (6, 6)]
+        vec![(9, 9), (6, 6)]
     );
     let again = schema_setup(&options).await;
     let again = again.expect_err("set up already").to_string();
     assert!(again.contains("already has a schema"), "{again}");
     assert_eq!(
         versions(schema_upgrade(&options).await.expect("upgrade")),
-        vec![(8, 8), (6, 6)]
+        vec![(9, 9), (6, 6)]
     );
     assert_eq!(
         versions(schema_status(&options).await.expect("status")),
-        vec![(8, 8), (6, 6)]
+        vec![(9, 9), (6, 6)]
     );
 }
 

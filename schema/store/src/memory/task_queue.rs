@@ -1,19 +1,14 @@
 //! Matching's backlog in memory.
 
-use std::{
-    collections::BTreeSet,
-    ops::Bound::{Excluded, Unbounded},
-};
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use proto_ids::{NamespaceId, RangeId, TaskId};
+use proto_ids::{NamespaceId, RangeId};
 
 use super::{MemoryStore, State};
 use crate::{
     error::StoreError,
-    task_queue::{
-        Acquired, BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord, TaskQueueStore,
-    },
+    task_queue::{Acquired, BacklogAppend, BacklogTask, Position, TaskQueueKey, TaskQueueStore},
 };
 
 #[async_trait]
@@ -24,13 +19,9 @@ impl TaskQueueStore for MemoryStore {
     ) -> Result<Acquired, StoreError> {
         let mut state = self.state();
         let acquire = |key: &TaskQueueKey| {
-            let row = state.task_queues.entry(key.clone());
-            let record = row.or_insert(TaskQueueRecord {
-                range: RangeId::new(0),
-                ack: TaskId::new(0),
-            });
-            record.range = record.range.next();
-            (key.clone(), record.clone())
+            let range = state.task_queues.entry(key.clone()).or_default();
+            *range = range.next();
+            (key.clone(), *range)
         };
         Ok(keys.iter().map(acquire).collect())
     }
@@ -42,7 +33,7 @@ impl TaskQueueStore for MemoryStore {
             for task in append.tasks {
                 state
                     .backlog
-                    .insert((append.key.clone(), task.task_id), task.data);
+                    .insert((append.key.clone(), task.position), task.data);
             }
         }
         Ok(())
@@ -51,48 +42,34 @@ impl TaskQueueStore for MemoryStore {
     async fn task_queue_read(
         &self,
         key: &TaskQueueKey,
-        after: TaskId,
+        from: Position,
         limit: usize,
     ) -> Result<Vec<BacklogTask>, StoreError> {
         let state = self.state();
-        let tasks = state
-            .backlog
-            .range((Excluded((key.clone(), after)), Unbounded))
-            .take_while(|((of, _), _)| of == key);
-        Ok(tasks
-            .take(limit)
-            .map(|((_, task_id), data)| BacklogTask {
-                task_id: *task_id,
-                data: data.clone(),
-            })
-            .collect())
+        let rows = state.backlog.range((key.clone(), from)..);
+        let rows = rows.take_while(|((of, _), _)| of == key).take(limit);
+        let tasks = rows.map(|((_, position), data)| BacklogTask {
+            position: *position,
+            data: data.clone(),
+        });
+        Ok(tasks.collect())
     }
 
-    async fn task_queue_count(&self, key: &TaskQueueKey, after: TaskId) -> Result<i64, StoreError> {
-        let state = self.state();
-        let tasks = state
-            .backlog
-            .range((Excluded((key.clone(), after)), Unbounded))
-            .take_while(|((of, _), _)| of == key);
-        Ok(tasks.count() as i64)
+    async fn task_queue_range(&self, key: &TaskQueueKey) -> Result<Option<RangeId>, StoreError> {
+        Ok(self.state().task_queues.get(key).copied())
     }
 
-    async fn task_queue_ack(
+    async fn task_queue_delete(
         &self,
         key: &TaskQueueKey,
         range: RangeId,
-        ack: TaskId,
+        positions: &BTreeSet<Position>,
     ) -> Result<(), StoreError> {
         let mut state = self.state();
         state.check_task_queue(key, range)?;
-        if let Some(record) = state.task_queues.get_mut(key) {
-            record.ack = record.ack.max(ack);
+        for position in positions {
+            state.backlog.remove(&(key.clone(), *position));
         }
-        let mut rest = state
-            .backlog
-            .split_off(&(key.clone(), TaskId::new(i64::MIN)));
-        rest.retain(|(of, task_id), _| of != key || *task_id > ack);
-        state.backlog.append(&mut rest);
         Ok(())
     }
 
@@ -110,7 +87,7 @@ impl TaskQueueStore for MemoryStore {
 
 impl State {
     fn check_task_queue(&self, key: &TaskQueueKey, range: RangeId) -> Result<(), StoreError> {
-        let held = self.task_queues.get(key).map(|record| record.range);
+        let held = self.task_queues.get(key).copied();
         if held == Some(range) {
             Ok(())
         } else {

@@ -10,7 +10,7 @@ use super::attach::{Attach, record_attached, record_updated};
 use crate::{
     Refusal, Reply,
     component::{
-        activity::{check_priority, is_same_priority, snake_case},
+        activity::{check_priority, is_same_priority, requeue_inheriting, snake_case},
         callback,
         versioning::requested_override,
     },
@@ -101,10 +101,9 @@ impl Decide for UpdateWorkflowOptions {
             }
         }
         check_priority(priority.as_ref())?;
-        let is_priority_set = !is_same_priority(
-            Some(&priority.clone().unwrap_or_default()),
-            Some(&before.unwrap_or_default()),
-        );
+        let old_priority = before.unwrap_or_default();
+        let new_priority = priority.clone().unwrap_or_default();
+        let is_priority_set = !is_same_priority(Some(&new_priority), Some(&old_priority));
         let is_changed = is_priority_set || is_skipping_set || is_override_set;
         decision.reply = Reply::WorkflowOptions {
             options: Box::new(WorkflowExecutionOptions {
@@ -118,12 +117,15 @@ impl Decide for UpdateWorkflowOptions {
             return Ok(());
         }
         decision.ms.check_room(decision.ctx.limits)?;
+        if is_priority_set {
+            requeue_inheriting(decision, &old_priority, &new_priority);
+        }
         // An event without a priority leaves it as it is.
         record_updated(
             decision,
             WorkflowExecutionOptionsUpdatedEventAttributes {
                 identity: self.identity,
-                priority: is_priority_set.then(|| priority.unwrap_or_default()),
+                priority: is_priority_set.then_some(new_priority),
                 time_skipping_config: skipping,
                 time_skipping_config_updated: is_skipping_set,
                 unset_versioning_override: is_override_set && versioning_override.is_none(),

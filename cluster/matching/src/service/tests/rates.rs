@@ -41,7 +41,7 @@ async fn sticky_tasks_count_in_the_backlog_hint() {
     }
 }
 
-async fn add_tasks(world: &World, workflow: &str, priority: i32, count: usize) {
+pub(super) async fn add_tasks(world: &World, workflow: &str, priority: i32, count: usize) {
     let mut task = task_of(workflow, priority, Default::default());
     task.priority.get_or_insert_default().fairness_key = workflow.into();
     for _ in 0..count {
@@ -60,7 +60,6 @@ async fn an_urgent_task_goes_before_the_whole_backlog() {
         if changes_owner {
             world = super::world(&store);
             add_tasks(&world, "bulk", 5, 1).await;
-            tokio::time::sleep(Duration::from_millis(10)).await;
         }
         assert_eq!(world.workflow_polled().await, "urgent");
         for _ in 0..3_000 {
@@ -71,10 +70,11 @@ async fn an_urgent_task_goes_before_the_whole_backlog() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rate_limited_key_blocks_no_other() {
-    let world = world(&MemoryStore::new());
+    let registry = namespaces::Registry::fixed(Vec::new());
+    let world = world_with(&MemoryStore::new(), registry.clone());
     add_tasks(&world, "bulk", 3, 25_000).await;
     add_tasks(&world, "other", 3, 1).await;
-    world.matching.engine.all()[0].configure(Some(TaskQueueConfig {
+    let config = TaskQueueConfig {
         fairness_keys_rate_limit_default: Some(RateLimitConfig {
             rate_limit: Some(RateLimit {
                 requests_per_second: 0.001,
@@ -82,7 +82,13 @@ async fn a_rate_limited_key_blocks_no_other() {
             metadata: None,
         }),
         ..Default::default()
-    }));
+    };
+    registry.set(vec![namespaces::Namespace {
+        id: NAMESPACE.into(),
+        task_queues: [(("q".into(), WORKFLOW), config)].into(),
+        ..Default::default()
+    }]);
+    order::run_upkeep().await;
     assert_eq!(world.workflow_polled().await, "bulk");
     let next = tokio::time::timeout(Duration::from_millis(100), world.workflow_polled());
     assert_eq!(next.await.unwrap(), "other");

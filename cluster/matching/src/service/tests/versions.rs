@@ -7,7 +7,7 @@ use proto_messages::temporal::api::{
 };
 
 use super::*;
-use crate::queue::WINDOW;
+use crate::queue::HEAD_TASKS;
 
 fn with_current(current: &str) -> Vec<Namespace> {
     let limits = Limits {
@@ -74,7 +74,7 @@ async fn a_rollback_moves_tasks_from_behind_a_full_window_of_pinned_tasks() {
         let (store, registry) = (MemoryStore::new(), Registry::fixed(with_current("bad")));
         let mut world = world_with(&store, registry.clone());
         world.add("first", TaskQueueKind::Normal).await.unwrap();
-        for _ in 0..2 * WINDOW {
+        for _ in 0..2 * HEAD_TASKS {
             let mut task = task_of("pinned", 3, Default::default());
             task.directive.get_or_insert_default().pinned = Some(version::new("shop", "bad"));
             world
@@ -91,6 +91,6 @@ async fn a_rollback_moves_tasks_from_behind_a_full_window_of_pinned_tasks() {
         }
         assert_eq!(drain(&world, "good").await, ["first", "last"]);
         assert_eq!(world.workflow_polled().await, "");
-        assert_eq!(drain(&world, "bad").await, vec!["pinned"; 2 * WINDOW]);
+        assert_eq!(drain(&world, "bad").await, vec!["pinned"; 2 * HEAD_TASKS]);
     }
 }

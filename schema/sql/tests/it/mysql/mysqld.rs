@@ -58,7 +58,7 @@ impl Mysqld {
         server.launch().await;
         let create = "CREATE DATABASE meridian;
             CREATE USER meridian@localhost IDENTIFIED BY 'secret';
-            GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, INDEX, DROP ON meridian.* TO meridian@localhost";
+            GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, INDEX, DROP ON meridian.* TO meridian@localhost";
         let mut root = server.root("mysql").await.expect("connect");
         root.execute(create).await.expect("create");
         server

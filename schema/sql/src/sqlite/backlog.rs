@@ -1,8 +1,12 @@
-//! Appends to task queues: one call, fenced like a commit batch.
+//! Appends and deletes the tasks of task queues.
+//!
+//! An append is one call, fenced like a commit batch.
+
+use std::collections::BTreeSet;
 
 use schema_store::{
     StoreError,
-    task_queue::{BacklogAppend, fenced},
+    task_queue::{BacklogAppend, Position, TaskQueueKey, fenced},
 };
 
 use super::{Backend, code, fail, rows::Rows};
@@ -12,8 +16,8 @@ const APPEND: &str = "BEGIN IMMEDIATE;
     INSERT INTO broken SELECT 'fence' FROM jsonb_each($1) AS f LEFT JOIN task_queue AS q
         ON q.namespace_id = f.value->>0 AND q.name = f.value->>1 AND q.kind = f.value->>2
         WHERE q.range_id IS NOT f.value->>3 LIMIT 1;
-    INSERT INTO backlog_task (namespace_id, name, kind, task_id, data)
-        SELECT value->>0, value->>1, value->>2, value->>3, substr($3, value->>4, value->>5)
+    INSERT INTO backlog_task (namespace_id, name, kind, task_id, data, priority, turn)
+        SELECT value->>0, value->>1, value->>2, value->>3, substr($3, value->>4, value->>5), value->>6, value->>7
             FROM jsonb_each($2) WHERE true
         ON CONFLICT DO UPDATE SET data = excluded.data;
     COMMIT;";
@@ -22,7 +26,32 @@ const LOST: &str = "SELECT f.value->>4 FROM jsonb_each($1) AS f LEFT JOIN task_q
     ON q.namespace_id = f.value->>0 AND q.name = f.value->>1 AND q.kind = f.value->>2
     WHERE q.range_id IS NOT f.value->>3 ORDER BY 1 LIMIT 1";
 
+const DELETE: &str = "DELETE FROM backlog_task WHERE namespace_id = $1 AND name = $2 AND kind = $3
+    AND task_id IN (SELECT value->>0 FROM jsonb_each($4))";
+
 impl Backend {
+    pub(super) async fn delete_tasks(
+        &self,
+        key: &TaskQueueKey,
+        positions: &BTreeSet<Position>,
+    ) -> Result<(), StoreError> {
+        let mut ids = Rows::new();
+        for position in positions {
+            ids.row().int(position.task_id.get());
+        }
+        let (ids, _) = ids.finish();
+        let mut tx = self.db.begin().await?;
+        sqlx::query(DELETE)
+            .bind(key.namespace_id.as_str())
+            .bind(&key.name)
+            .bind(i64::from(key.kind))
+            .bind(ids)
+            .execute(tx.conn())
+            .await
+            .map_err(fail)?;
+        tx.commit().await
+    }
+
     pub(super) async fn append(&self, appends: Vec<BacklogAppend>) -> Result<(), StoreError> {
         let mut fences = Rows::new();
         let mut tasks = Rows::new();
@@ -36,7 +65,9 @@ impl Backend {
             row.int(append.range.get()).int(index as i64);
             for task in &append.tasks {
                 let row = tasks.row().text(namespace).text(name).int(i64::from(kind));
-                row.int(task.task_id.get()).blob(&task.data);
+                row.int(task.position.task_id.get()).blob(&task.data);
+                row.int(task.position.priority.into())
+                    .int(task.position.turn);
             }
         }
         if fences.has_zero {

@@ -1,0 +1,113 @@
+//! Finds the first task whose fairness key is within its rate, without passing the other tasks.
+//!
+//! Each key that has tasks is either *ready* or *delayed*. A ready key is checked against its rate
+//! when it is first, because the other versions of the task queue use the same rates.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use proto_ids::{Timestamp, maps::HashMap};
+
+use super::Place;
+use crate::fairness::{KeyRates, Terms};
+
+/// What the rates of the keys allow.
+pub(super) enum Next {
+    Task(Place),
+    WaitUntil(Timestamp),
+    Never,
+}
+
+/// The waiting tasks by fairness key.
+#[derive(Debug, Default)]
+pub(super) struct KeyIndex {
+    /// The generation of the limits from which the delays were computed.
+    pub(super) generation: u64,
+    key_of: BTreeMap<Place, Arc<str>>,
+    keys: HashMap<Arc<str>, KeyTasks>,
+    /// The first task of each ready key.
+    ready: BTreeSet<Place>,
+    delayed: BTreeSet<(Timestamp, Arc<str>)>,
+}
+
+#[derive(Debug, Default)]
+struct KeyTasks {
+    places: BTreeSet<Place>,
+    delayed_until: Option<Timestamp>,
+}
+
+impl KeyIndex {
+    pub(super) fn new<'a>(
+        generation: u64,
+        tasks: impl Iterator<Item = (Place, Terms<'a>)>,
+    ) -> Self {
+        let mut index = Self {
+            generation,
+            ..Self::default()
+        };
+        tasks.for_each(|(place, terms)| index.insert(place, terms));
+        index
+    }
+
+    pub(super) fn insert(&mut self, place: Place, terms: Terms<'_>) {
+        if let Terms::Limited { key, .. } = terms {
+            let key = Arc::<str>::from(key);
+            self.key_of.insert(place, key.clone());
+            self.update(key, |tasks| {
+                tasks.places.insert(place);
+            });
+        }
+    }
+
+    pub(super) fn remove(&mut self, place: Place) {
+        if let Some(key) = self.key_of.remove(&place) {
+            self.update(key, |tasks| {
+                tasks.places.remove(&place);
+            });
+        }
+    }
+
+    /// Makes a key ready.
+    pub(super) fn wake(&mut self, key: Arc<str>) {
+        self.update(key, |tasks| tasks.delayed_until = None);
+    }
+
+    pub(super) fn next(&mut self, rates: &KeyRates, now: Timestamp) -> Next {
+        while let Some((_, key)) = self.delayed.first().filter(|(until, _)| *until <= now) {
+            self.wake(key.clone());
+        }
+        while let Some(&place) = self.ready.first() {
+            let key = self.key_of[&place].clone();
+            match rates.next(&key) {
+                Some(due) if due <= now => return Next::Task(place),
+                Some(due) => self.update(key, |tasks| tasks.delayed_until = Some(due)),
+                // A rate of zero stops all keys.
+                None => return Next::Never,
+            }
+        }
+        self.delayed
+            .first()
+            .map_or(Next::Never, |(until, _)| Next::WaitUntil(*until))
+    }
+
+    /// Changes a key, and keeps its entry in `ready` or `delayed` consistent.
+    fn update(&mut self, key: Arc<str>, change: impl FnOnce(&mut KeyTasks)) {
+        let mut tasks = self.keys.remove(&key).unwrap_or_default();
+        if let Some(until) = tasks.delayed_until {
+            self.delayed.remove(&(until, key.clone()));
+        } else if let Some(first) = tasks.places.first() {
+            self.ready.remove(first);
+        }
+        change(&mut tasks);
+        let Some(first) = tasks.places.first() else {
+            return;
+        };
+        match tasks.delayed_until {
+            Some(until) => self.delayed.insert((until, key.clone())),
+            None => self.ready.insert(*first),
+        };
+        self.keys.insert(key, tasks);
+    }
+}
