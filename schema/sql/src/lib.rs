@@ -27,6 +27,7 @@ mod sqlite;
 mod stats;
 mod text;
 mod tls;
+mod trims;
 mod visibility_sql;
 
 use schema_store::{Store, StoreError, cluster::MemberRecord, memory::MemoryStore};

@@ -72,6 +72,7 @@ struct Backend {
     db: Database,
     deletions: crate::deletions::Deletions,
     commits: Database,
+    floors: crate::trims::Floors,
     lookups: Database,
     pointers: lookups::PointerLookups,
     runs: lookups::RunLookups,
@@ -103,6 +104,7 @@ pub(crate) async fn open(options: &ServerOptions, all: &Options) -> Result<Store
     let backend = Arc::new(Backend {
         deletions: Default::default(),
         commits: pool(Purpose::General, sizes.commits, &db),
+        floors: Default::default(),
         lookups: pool(Purpose::Lookups, sizes.lookups, &db),
         pointers: Default::default(),
         runs: Default::default(),

@@ -1,10 +1,13 @@
-//! PostgreSQL, 13 or newer. A commit batch is one call of one function, so one round trip and one sync
-//! however many updates it holds; the function is part of the schema, see the migration `0006_commit_batch`.
+//! PostgreSQL, 13 or newer. A commit batch is one statement, so one round trip and one sync
+//! however many updates it holds; it calls the schema's functions `commit_batch` and `write_queues`.
 //! Commits, lookups and visibility have pools of their own, so that none waits for another's connections.
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicI64},
+    },
 };
 
 use proto_ids::{NamespaceId, RunKey, ShardId, WorkflowId};
@@ -41,6 +44,7 @@ mod execution;
 mod history;
 #[path = "plain/history_deletion.rs"]
 mod history_deletion;
+mod lane_log;
 mod lookups;
 #[path = "plain/namespace.rs"]
 mod namespace;
@@ -76,6 +80,8 @@ struct Backend {
     db: Database,
     deletions: crate::deletions::Deletions,
     commits: Database,
+    floors: crate::trims::Floors,
+    lane_log: lane_log::LaneLog,
     lookups: Lookups,
     /// The key of the row in `lane_commit` that this process's health check writes.
     health_lane: String,
@@ -88,6 +94,8 @@ struct Backend {
 struct Visibility {
     db: Database,
     writes: Database,
+    /// This process has deleted the tombstones from before this time.
+    forgotten_before: AtomicI64,
 }
 
 /// Connects, and checks the schema or brings it up to date.
@@ -107,10 +115,13 @@ pub(crate) async fn open(
     let visibility = Arc::new(Visibility {
         writes: pool(Purpose::General, sizes.visibility_writes, &queries),
         db: queries,
+        forgotten_before: AtomicI64::new(i64::MIN),
     });
     let backend = Arc::new(Backend {
         deletions: Default::default(),
         commits: pool(Purpose::General, sizes.commits, &db),
+        floors: Default::default(),
+        lane_log: Default::default(),
         lookups: Lookups::new(pool(Purpose::Lookups, sizes.lookups, &db)),
         db: db.clone(),
         health_lane: format!("health-{:016x}", RandomState::new().hash_one(())),

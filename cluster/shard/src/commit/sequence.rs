@@ -1,6 +1,6 @@
 //! Chooses the sequence numbers of a lane's batches.
 //!
-//! The store records a batch in the slot `seq % LANE_COMMITS_KEPT`. If the record of the last stored
+//! A store may record a batch in the slot `seq % LANE_COMMITS_KEPT`. If the record of the last stored
 //! batch is overwritten, the lane concludes that the database was rolled back.
 
 use std::collections::VecDeque;

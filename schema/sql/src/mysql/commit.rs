@@ -49,6 +49,7 @@ impl Backend {
         batch.check()?;
         let pointers = Pointers::of(&batch.updates).map_err(CommitError::Conflict)?;
         let stats = &self.commits.stats;
+        let trims = self.floors.bound(&batch);
         let mut attempt = 1;
         loop {
             let select = |script: &mut Script| Stored::select(script, &batch, &pointers);
@@ -58,7 +59,7 @@ impl Backend {
             stored
                 .check(&batch, &pointers)
                 .inspect_err(|_| Stats::add(&stats.commits_refused, 1))?;
-            let mut script = writes::script(&batch, &pointers);
+            let mut script = writes::script(&batch, &pointers, &trims);
             if batch.lane.ends_with(PROBE_LANE_SUFFIX) {
                 TOUCH_TABLES
                     .iter()
@@ -73,6 +74,7 @@ impl Backend {
                 Err(error) => return Err(fail_commit(error)),
             }
         }
+        self.floors.raise(&batch);
         stats.committed(batch.updates.len());
         Ok(())
     }

@@ -73,8 +73,13 @@ impl Script {
         condition: &str,
         keys: impl IntoIterator<Item = [Literal<'a>; N]>,
     ) {
-        // A scan waits for other lanes' row locks. The hint limits scans to nearly empty tables.
-        let head = format!("DELETE {table} FROM {table} FORCE INDEX (PRIMARY) WHERE ");
+        // A scan waits for other lanes' row locks, and passes the rows that a snapshot keeps.
+        // MariaDB, which executes the `M!` comments, takes a hint only in the multi-table form. In
+        // that form, MySQL would scan a table with few live rows despite the hint.
+        let head = format!(
+            "DELETE /*+ INDEX({table} PRIMARY) */ /*M! {table} */ FROM {table} \
+             /*M! FORCE INDEX (PRIMARY) */ WHERE "
+        );
         self.repeat(&head, condition, "OR", "", keys);
     }
 

@@ -10,6 +10,7 @@ use crate::{
     literal::{Literal, literals},
     place::ancestors_encode,
     pointers::Pointers,
+    trims::Trims,
 };
 
 /// The condition for [`workflow_key`].
@@ -32,7 +33,7 @@ pub(super) fn run_key(update: &RunUpdate) -> [Literal<'_>; 4] {
 }
 
 /// Returns all writes of a batch whose conditions hold.
-pub(super) fn script(batch: &CommitBatch, pointers: &Pointers<'_>) -> Script {
+pub(super) fn script(batch: &CommitBatch, pointers: &Pointers<'_>, trims: &Trims<'_>) -> Script {
     let mut script = Script::new("write batch");
     write_runs(&mut script, &batch.updates);
     write_items(&mut script, &batch.updates);
@@ -41,6 +42,7 @@ pub(super) fn script(batch: &CommitBatch, pointers: &Pointers<'_>) -> Script {
     write_tasks(&mut script, &batch.updates);
     write_progress(&mut script, &batch.progress);
     write_spill(&mut script, &batch.spill);
+    write_trims(&mut script, trims);
     record_commit(&mut script, &batch.lane, batch.seq);
     script
 }
@@ -214,15 +216,6 @@ fn write_progress(script: &mut Script, progress: &[ShardProgress]) {
             .iter()
             .map(|p| literals![p.shard, &p.state, 0, "", 0]),
     );
-    let trims = progress
-        .iter()
-        .filter_map(|p| Some(literals![p.shard, p.trim_outbox?]));
-    script.delete("outbox", "shard_id = ? AND last_task_id <= ?", trims);
-    let trims = progress
-        .iter()
-        .filter_map(|p| p.trim_timers.map(|(at, id)| literals![p.shard, at, at, id]));
-    let due = "shard_id = ? AND (fire_at < ? OR fire_at = ? AND task_id <= ?)";
-    script.delete("timer", due, trims);
 }
 
 fn write_spill(script: &mut Script, spill: &SpillWrites) {
@@ -230,7 +223,35 @@ fn write_spill(script: &mut Script, spill: &SpillWrites) {
     let rows = pages.map(|(key, data)| literals![key.shard, &key.queue, key.position, data]);
     let key = "shard_id, queue_name, last_position";
     script.upsert("task_spill", key, "data", rows);
-    let trims = (spill.trims.iter()).map(|key| literals![key.shard, &key.queue, key.position]);
-    let trimmed = "shard_id = ? AND queue_name = ? AND last_position <= ?";
-    script.delete("task_spill", trimmed, trims);
+}
+
+fn write_trims(script: &mut Script, trims: &Trims<'_>) {
+    script.delete(
+        "outbox",
+        "shard_id = ? AND last_task_id BETWEEN ? AND ?",
+        trims
+            .outbox
+            .iter()
+            .map(|t| literals![t.shard, t.first, t.last]),
+    );
+    script.delete(
+        "timer",
+        "shard_id = ? AND (fire_at > ? OR fire_at = ? AND task_id >= ?)
+             AND (fire_at < ? OR fire_at = ? AND task_id <= ?)",
+        trims.timers.iter().map(|t| {
+            let (first_at, first_id) = t.first;
+            let (last_at, last_id) = t.last;
+            literals![
+                t.shard, first_at, first_at, first_id, last_at, last_at, last_id
+            ]
+        }),
+    );
+    script.delete(
+        "task_spill",
+        "shard_id = ? AND queue_name = ? AND last_position BETWEEN ? AND ?",
+        trims
+            .spill
+            .iter()
+            .map(|(queue, t)| literals![t.shard, *queue, t.first, t.last]),
+    );
 }

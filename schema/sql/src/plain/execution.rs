@@ -53,6 +53,12 @@ impl ExecutionStore for Backend {
         seq: i64,
     ) -> Result<bool, StoreError> {
         let mut conn = self.db.read().await?;
+        if DIALECT == Dialect::Postgres {
+            let query = sqlx::query_scalar("SELECT has_commit($1, $2)")
+                .bind(lane)
+                .bind(seq);
+            return query.fetch_one(&mut *conn).await.map_err(fail);
+        }
         let row = sqlx::query_as("SELECT seq FROM lane_commit WHERE lane = $1 AND slot = $2")
             .bind(lane)
             .bind(seq.rem_euclid(LANE_COMMITS_KEPT))

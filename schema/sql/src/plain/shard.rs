@@ -10,8 +10,18 @@ use schema_store::{
     shard::{ShardRecord, ShardStore},
 };
 
-use super::{Backend, fail};
-use crate::text::Text;
+use super::{Backend, DIALECT, fail};
+use crate::{text::Text, visibility_sql::Dialect};
+
+/// On PostgreSQL, the positions are in `shard_progress` until the next acquisition moves them.
+const GET: &str = match DIALECT {
+    Dialect::Postgres => {
+        "SELECT range_id, owner, coalesce(
+             (SELECT state FROM shard_progress WHERE shard_id = $1 ORDER BY revision DESC LIMIT 1), state
+         ), acquired_at FROM shard WHERE shard_id = $1"
+    }
+    _ => "SELECT range_id, owner, state, acquired_at FROM shard WHERE shard_id = $1",
+};
 
 #[async_trait]
 impl ShardStore for Backend {
@@ -48,11 +58,9 @@ impl ShardStore for Backend {
 
     async fn shard_get(&self, shard: ShardId) -> Result<Option<ShardRecord>, StoreError> {
         let mut conn = self.db.read().await?;
-        let row = sqlx::query_as(
-            "SELECT range_id, owner, state, acquired_at FROM shard WHERE shard_id = $1",
-        )
-        .bind(i64::from(shard.get()))
-        .fetch_optional(&mut *conn);
+        let row = sqlx::query_as(GET)
+            .bind(i64::from(shard.get()))
+            .fetch_optional(&mut *conn);
         let row: Option<(i64, Text, Vec<u8>, i64)> = row.await.map_err(fail)?;
         Ok(
             row.map(|(range, Text(owner), state, acquired_at)| ShardRecord {

@@ -3,9 +3,7 @@
 use std::collections::HashMap;
 
 use proto_ids::RunKey;
-use schema_store::execution::{
-    CommitBatch, CurrentRecord, Expected, RowWrite, RunUpdate, ShardProgress,
-};
+use schema_store::execution::{CommitBatch, CurrentRecord, Expected, RowWrite, RunUpdate};
 
 use crate::{place::ancestors_encode, pointers::Pointers};
 
@@ -56,11 +54,6 @@ pub(super) struct Columns<'a> {
     pub(super) outbox_first: Vec<i64>,
     pub(super) timers: Tasks<'a>,
     pub(super) timer_at: Vec<i64>,
-    pub(super) progress_shard: Vec<i64>,
-    pub(super) progress_state: Vec<&'a [u8]>,
-    pub(super) progress_outbox: Vec<Option<i64>>,
-    pub(super) progress_timer_at: Vec<Option<i64>>,
-    pub(super) progress_timer_task: Vec<Option<i64>>,
 }
 
 /// Keys within history trees.
@@ -98,9 +91,6 @@ impl<'a> Columns<'a> {
         }
         for (index, record) in &pointers.writes {
             columns.pointer(&batch.updates[*index], *record);
-        }
-        for progress in &batch.progress {
-            columns.progress(progress);
         }
         columns
     }
@@ -199,17 +189,6 @@ impl<'a> Columns<'a> {
             .push(record.map(|record| record.start_time.nanos()));
         self.pointer_first
             .push(record.map(|record| record.first_run_id.as_str()));
-    }
-
-    fn progress(&mut self, progress: &'a ShardProgress) {
-        self.progress_shard.push(i64::from(progress.shard.get()));
-        self.progress_state.push(&progress.state);
-        self.progress_outbox
-            .push(progress.trim_outbox.map(|id| id.get()));
-        self.progress_timer_at
-            .push(progress.trim_timers.map(|(at, _)| at.nanos()));
-        self.progress_timer_task
-            .push(progress.trim_timers.map(|(_, id)| id.get()));
     }
 }
 

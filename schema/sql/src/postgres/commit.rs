@@ -1,10 +1,9 @@
-//! A commit batch as one call of the schema's function `commit_batch`, a transaction of its own.
+//! A commit batch as one statement, which is a transaction of its own.
 
 use proto_ids::{RunKey, ShardId};
 use schema_store::{
     CommitError,
-    execution::{CommitBatch, LANE_COMMITS_KEPT, PROBE_LANE_SUFFIX},
-    spill::{SpillPosition, SpillWrites},
+    execution::{CommitBatch, PROBE_LANE_SUFFIX},
 };
 
 use super::{
@@ -12,38 +11,26 @@ use super::{
     columns::{Columns, Nodes, Runs},
     is_in_doubt, message,
 };
-use crate::{pointers::Pointers, pool, stats::Stats};
+use crate::{pointers::Pointers, pool, stats::Stats, trims::Trims};
 
-macro_rules! commit {
-    ($($rest:literal),*) => {
-        concat!(
-            "SELECT commit_batch(
-    $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21,
-    $22, $23, $24, $25, $26, $27, $28, $29, $30, $31, $32, $33, $34, $35, $36, $37, $38, $39, $40,
-    $41, $42, $43, $44, $45, $46, $47, $48, $49, $50, $51, $52, $53, $54, $55, $56, $57, $58, $59,
-    $60, $61, $62, $63, $64, $65, $66, $67, $68, $69, $70
-)",
-            $($rest),*
-        )
-    };
-}
-
-const COMMIT: &str = commit!();
-
-/// Returns no row, and does not call the function, if the lane's earlier batch is missing.
-const COMMIT_IF_FOLLOWS: &str = commit!(
-    " WHERE EXISTS (SELECT FROM lane_commit WHERE lane = $1 AND slot = $71 AND seq >= $72)"
-);
-
-/// The same two for a batch that changes spill queues.
-const SPILL: &str = commit!(", write_spill($71, $72, $73, $74, $75, $76, $77)");
-const SPILL_IF_FOLLOWS: &str = commit!(
-    ", write_spill($73, $74, $75, $76, $77, $78, $79)",
-    " WHERE EXISTS (SELECT FROM lane_commit WHERE lane = $1 AND slot = $71 AND seq >= $72)"
-);
+/// Returns no row, and calls neither function, if the lane's earlier batch is missing. The last five
+/// arguments of `commit_batch` are the queue positions and trims of earlier releases.
+const COMMIT: &str = "SELECT commit_batch(
+    $1, $2, $2,
+    $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22, $23,
+    $24, $25, $26, $27, $28, $29, $30, $31, $32, $33, $34, $35, $36, $37, $38, $39, $40, $41, $42,
+    $43, $44, $45, $46, $47, $48, $49, $50, $51, $52, $53, $54, $55, $56, $57, $58, $59, $60, $61,
+    $62, $63, $64, $65,
+    '{}', '{}', '{}', '{}', '{}'
+), write_queues(
+    $1,
+    $66, $67, $68, $69, $70, $71, $72, $73, $74, $75, $76, $77, $78, $79, $80, $81, $82, $83, $84,
+    $85
+) WHERE $3::BIGINT IS NULL OR has_commit($1, $3)";
 
 /// Changes nothing, but needs the locks and privileges of a real commit.
 const TOUCH_TABLES: &str = "WITH
+    shard_progress_rows AS (DELETE FROM shard_progress WHERE FALSE),
     run_rows AS (DELETE FROM run WHERE FALSE),
     run_item_rows AS (DELETE FROM run_item WHERE FALSE),
     current_run_rows AS (DELETE FROM current_run WHERE FALSE),
@@ -73,27 +60,26 @@ impl Backend {
         }
         let pointers = Pointers::of(&batch.updates).map_err(CommitError::Conflict)?;
         let columns = Columns::of(&batch, &pointers);
-        let statement = match batch.spill.is_empty() {
-            true => batch.follows.map_or(COMMIT, |_| COMMIT_IF_FOLLOWS),
-            false => batch.follows.map_or(SPILL, |_| SPILL_IF_FOLLOWS),
-        };
-        let query = sqlx::query(statement)
+        let trims = self.floors.bound(&batch);
+        let lane_trim = self.lane_log.due_trim(&batch);
+        let query = sqlx::query(COMMIT)
             .bind(&batch.lane)
             .bind(batch.seq)
-            .bind(batch.seq.rem_euclid(LANE_COMMITS_KEPT));
-        let mut query = bind_rest(bind_state(query, &columns), &columns);
-        if let Some(seq) = batch.follows {
-            query = query.bind(seq.rem_euclid(LANE_COMMITS_KEPT)).bind(seq);
-        }
-        if !batch.spill.is_empty() {
-            query = bind_spill(query, &batch.spill);
-        }
+            .bind(batch.follows);
+        let query = bind_rest(bind_state(query, &columns), &columns)
+            .bind(lane_trim.as_ref().map(|trim| *trim.start()))
+            .bind(lane_trim.as_ref().map(|trim| *trim.end()));
+        let query = bind_trims(bind_queues(query, &batch), &trims);
         // Nothing is sent before there is a connection.
         let conn = self.commits.take().await;
         let conn = conn.map_err(|error| CommitError::Unavailable(pool::reason(error)))?;
         let error = match conn.write(query).await {
             Ok(result) if result.rows_affected() == 0 => return Err(CommitError::RolledBack),
             Ok(_) => {
+                self.floors.raise(&batch);
+                if let Some(trim) = lane_trim {
+                    self.lane_log.record_trim(&batch.lane, trim);
+                }
                 self.stats.committed(batch.updates.len());
                 Stats::add(&self.stats.transactions, 1);
                 return Ok(());
@@ -187,7 +173,7 @@ fn bind_state<'q>(query: Query<'q>, c: &'q Columns<'q>) -> Query<'q> {
         .bind(&c.pointer_first)
 }
 
-/// History to progress.
+/// History to timers.
 fn bind_rest<'q>(query: Query<'q>, c: &'q Columns<'q>) -> Query<'q> {
     let query = bind_nodes(query, &c.branches).bind(&c.branch_ancestors);
     let query = bind_nodes(query, &c.nodes)
@@ -203,24 +189,36 @@ fn bind_rest<'q>(query: Query<'q>, c: &'q Columns<'q>) -> Query<'q> {
         .bind(&c.timer_at)
         .bind(&c.timers.id)
         .bind(&c.timers.data)
-        .bind(&c.progress_shard)
-        .bind(&c.progress_state)
-        .bind(&c.progress_outbox)
-        .bind(&c.progress_timer_at)
-        .bind(&c.progress_timer_task)
 }
 
-fn bind_spill<'q>(query: Query<'q>, spill: &'q SpillWrites) -> Query<'q> {
-    let bind_keys = |query: Query<'q>, keys: Vec<&'q SpillPosition>| {
-        query
-            .bind(Vec::from_iter(
-                keys.iter().map(|key| i64::from(key.shard.get())),
-            ))
-            .bind(Vec::from_iter(keys.iter().map(|key| key.queue.as_str())))
-            .bind(Vec::from_iter(keys.iter().map(|key| key.position)))
-    };
-    let pages = spill.pages.iter().map(|(key, data)| (key, data.as_ref()));
-    let (keys, data): (Vec<_>, Vec<&[u8]>) = pages.unzip();
-    let query = bind_keys(query, keys).bind(data);
-    bind_keys(query, Vec::from_iter(&spill.trims))
+/// Queue positions and spill pages.
+fn bind_queues<'q>(query: Query<'q>, batch: &'q CommitBatch) -> Query<'q> {
+    let pages = &batch.spill.pages;
+    query
+        .bind(column(&batch.progress, |p| i64::from(p.shard.get())))
+        .bind(column(&batch.progress, |p| &p.state[..]))
+        .bind(column(pages, |(key, _)| i64::from(key.shard.get())))
+        .bind(column(pages, |(key, _)| key.queue.as_str()))
+        .bind(column(pages, |(key, _)| key.position))
+        .bind(column(pages, |(_, data)| &data[..]))
+}
+
+fn bind_trims<'q>(query: Query<'q>, trims: &Trims<'q>) -> Query<'q> {
+    query
+        .bind(column(&trims.outbox, |t| i64::from(t.shard.get())))
+        .bind(column(&trims.outbox, |t| t.first.get()))
+        .bind(column(&trims.outbox, |t| t.last.get()))
+        .bind(column(&trims.timers, |t| i64::from(t.shard.get())))
+        .bind(column(&trims.timers, |t| t.first.0.nanos()))
+        .bind(column(&trims.timers, |t| t.first.1.get()))
+        .bind(column(&trims.timers, |t| t.last.0.nanos()))
+        .bind(column(&trims.timers, |t| t.last.1.get()))
+        .bind(column(&trims.spill, |(_, t)| i64::from(t.shard.get())))
+        .bind(column(&trims.spill, |(queue, _)| *queue))
+        .bind(column(&trims.spill, |(_, t)| t.first))
+        .bind(column(&trims.spill, |(_, t)| t.last))
+}
+
+fn column<'a, Row, T>(rows: &'a [Row], field: impl Fn(&'a Row) -> T) -> Vec<T> {
+    rows.iter().map(field).collect()
 }

@@ -1,5 +1,7 @@
 //! Visibility writes: one statement.
 
+use std::sync::atomic::Ordering;
+
 use schema_store::{
     StoreError,
     visibility::{Position, VisibilityRecord, VisibilityWrite},
@@ -29,7 +31,9 @@ const WRITE: &str = "INSERT INTO visibility AS v (namespace_id, run_id, version,
             memo = excluded.memo, search_attributes = excluded.search_attributes
         WHERE excluded.version > v.version OR (excluded.version = v.version AND excluded.status = 0)";
 
-const FORGET: &str = "DELETE FROM visibility WHERE status = 0 AND start_time < $1";
+/// The lower bound skips the deleted rows that an open snapshot keeps.
+const FORGET: &str =
+    "DELETE FROM visibility WHERE status = 0 AND start_time >= $1 AND start_time < $2";
 
 impl Visibility {
     pub(super) async fn write(&self, writes: Vec<VisibilityWrite>) -> Result<(), StoreError> {
@@ -80,9 +84,12 @@ impl Visibility {
         written.map_err(fail_write)?;
         Stats::add(&self.db.stats().transactions, 1);
         if removes {
-            let forget = sqlx::query(FORGET).bind(forgotten_before());
+            let from = self.forgotten_before.load(Ordering::Relaxed);
+            let until = forgotten_before();
+            let forget = sqlx::query(FORGET).bind(from).bind(until);
             let conn = self.writes.take().await?;
             conn.write(forget).await.map_err(fail)?;
+            self.forgotten_before.store(until, Ordering::Relaxed);
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ mod query_plans;
 mod relay;
 mod rollback;
 mod server;
+mod snapshots;
 mod sqlite;
 mod stopping;
 mod tls;

@@ -21,6 +21,7 @@ async fn conforms_and_survives_failures() {
     data::ids_are_compared_as_bytes(&server).await;
     data::large_values_are_stored_whole_or_refused(&server).await;
     data::commits_take_two_round_trips_and_use_keys(&server).await;
+    data::trims_pass_no_rows_that_a_snapshot_keeps(&server).await;
     data::history_deletions_take_two_round_trips(&server).await;
     data::racing_visibility_writers_leave_the_newest_attributes(&server).await;
     data::old_tombstones_expire(&server).await;

@@ -158,7 +158,8 @@ async fn rows_with_search_attributes_of_the_form_before_are_kept_and_written_ane
             DROP TABLE audit;
             DROP TABLE keyed_record;
             DROP TABLE task_spill;
-            DROP FUNCTION write_spill, read_backlog;
+            DROP TABLE shard_progress;
+            DROP FUNCTION write_spill, read_backlog, write_queues, has_commit, move_progress_to_shard CASCADE;
             ALTER TABLE backlog_task DROP COLUMN priority, DROP COLUMN turn;
             ALTER TABLE visibility DROP COLUMN search_attributes;
             ALTER TABLE visibility ADD COLUMN search_attributes BYTEA NOT NULL DEFAULT {attributes};"

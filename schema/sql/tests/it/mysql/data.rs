@@ -7,9 +7,10 @@ use schema_store::{
     CommitError,
     visibility::{VisibilityRecord, VisibilityWrite},
 };
+use sqlx::Executor;
 
 use super::Mysqld;
-use crate::{acquire, creation, deletion, relay::Relay};
+use crate::{acquire, creation, deletion, relay::Relay, snapshots};
 
 pub(super) async fn ids_are_compared_as_bytes(server: &Mysqld) {
     let store = server.empty_store().await;
@@ -94,6 +95,33 @@ pub(super) async fn commits_take_two_round_trips_and_use_keys(server: &Mysqld) {
     assert_eq!(keys.await.expect("list"), []);
     let read = rows_read().await - rows;
     assert!(read < 1_000, "{read} index entries were read");
+}
+
+pub(super) async fn trims_pass_no_rows_that_a_snapshot_keeps(server: &Mysqld) {
+    let store = server.empty_store().await;
+    snapshots::rows_below_an_earlier_trim_are_trimmed(&store, &server.open(|_| {}).await).await;
+
+    let store = server.empty_store().await;
+    let mut fences = snapshots::acquire_two(&store).await;
+    // MariaDB reads past the end of a range to the next live row, which can be in a later shard.
+    if server.run("SELECT version()").await[0].contains("MariaDB") {
+        fences = [fences[1]; 2];
+    }
+    let mut snapshot = server.root("meridian").await.expect("connect");
+    let begin = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
+    snapshot.execute(begin).await.expect("begin");
+    let total = async || -> i64 {
+        let sql = "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_read_requests'";
+        server.run(sql).await[0].parse().expect("a number")
+    };
+    let mut pages = Vec::new();
+    for first in (1..2_000).step_by(400) {
+        let before = total().await;
+        snapshots::commit_churn(&store, fences, first..first + 400).await;
+        pages.push(total().await - before);
+    }
+    // The first period also counts the purge of the previous test's rows.
+    assert!(pages[4] < pages[1] * 3 / 2, "pages read: {pages:?}");
 }
 
 /// A deletion blocks the commits of its shard, so its round trips limit the rate of retention.
