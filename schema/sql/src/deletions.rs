@@ -1,5 +1,10 @@
-//! Collects deletions of history branches into batches. A transaction locks the shards against
-//! commits, so concurrent deletions share one.
+//! Collects deletions of history branches into batches, which share a transaction.
+//!
+//! The transaction locks the branches of its trees. Otherwise two hosts that delete the last two
+//! branches of a tree would each keep the shared nodes for the other branch.
+//!
+//! It locks no shard, so commits continue. A fork must be stored before its base branch is deleted,
+//! which the shard ensures: it holds the workflow's lock, and waits for the workflow's earlier writes.
 
 use std::collections::BTreeMap;
 

@@ -24,13 +24,10 @@ pub(super) async fn delete_batch(
     backend: &Backend,
     branches: Vec<BranchRecord>,
 ) -> Result<(), StoreError> {
-    let shards = BTreeSet::from_iter(branches.iter().map(|branch| branch.shard));
+    let trees = BTreeSet::from_iter(branches.iter().map(|b| (b.shard, &b.tree_id)));
     let delete_branches = |script: &mut Script| {
-        // A concurrent commit may fork a tree. After the lock, its branch is either seen or stored
-        // later.
-        let select = "SELECT shard_id FROM shard";
-        let keys = shards.iter().map(|shard| literals![*shard]);
-        script.lock(Lock::Exclusive, select, "shard_id = ?", keys);
+        let keys = trees.iter().map(|(shard, tree)| literals![*shard, *tree]);
+        script.lock(Lock::Exclusive, "SELECT 1 FROM history_branch", TREE, keys);
         let keys = (branches.iter()).map(|b| literals![b.shard, &b.tree_id, &b.branch_id]);
         script.delete("history_branch", BRANCH, keys);
         let keys = branches.iter().map(|b| literals![b.shard, &b.tree_id]);

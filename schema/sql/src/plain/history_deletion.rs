@@ -1,8 +1,6 @@
 //! Deletes a batch of history branches on PostgreSQL and SQLite, with the same few statements however
 //! many branches it has.
 
-use std::collections::BTreeSet;
-
 use schema_store::{StoreError, execution::BranchRecord};
 use sqlx::AssertSqlSafe;
 
@@ -22,7 +20,7 @@ pub(super) async fn delete_batch(
 ) -> Result<(), StoreError> {
     let branches = branches.as_slice();
     let mut tx = backend.db.begin().await?;
-    lock_shards(tx.conn(), branches).await?;
+    lock_trees(tx.conn(), branches).await?;
 
     let sql = matching_any("DELETE FROM history_branch", BRANCH, branches.len());
     let mut query = sqlx::query(AssertSqlSafe(sql));
@@ -53,19 +51,17 @@ pub(super) async fn delete_batch(
     tx.commit().await
 }
 
-/// A concurrent commit may fork a tree. After this, its branch is either seen or stored later.
-/// Commits lock shards in the same order, and on SQLite the transaction has the only writer.
-async fn lock_shards(conn: &mut Connection, branches: &[BranchRecord]) -> Result<(), StoreError> {
+/// Locks in one order, to avoid deadlocks. On SQLite the transaction has the only writer.
+async fn lock_trees(conn: &mut Connection, branches: &[BranchRecord]) -> Result<(), StoreError> {
     if DIALECT == Dialect::Sqlite {
         return Ok(());
     }
-    let shards = Vec::from_iter(BTreeSet::from_iter(branches.iter().map(shard_of)));
-    let select = matching_any("SELECT shard_id FROM shard", &["shard_id ="], shards.len());
+    let select = matching_any("SELECT 1 FROM history_branch", TREE, branches.len());
     let mut query = sqlx::query(AssertSqlSafe(format!(
-        "{select} ORDER BY shard_id FOR NO KEY UPDATE"
+        "{select} ORDER BY tree_id, branch_id, shard_id FOR UPDATE"
     )));
-    for shard in padded(&shards) {
-        query = query.bind(shard);
+    for branch in padded(branches) {
+        query = query.bind(shard_of(branch)).bind(&branch.tree_id);
     }
     query.execute(conn).await.map(drop).map_err(fail)
 }

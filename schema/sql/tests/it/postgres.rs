@@ -8,7 +8,7 @@ use std::{
 use proto_ids::{RunKey, ShardId};
 use schema_sql::{Options, schema_setup, schema_status, schema_upgrade};
 use schema_store::{CommitError, Store};
-use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
+use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, Row};
 
 use crate::{
     acquire, check_row, creation,
@@ -31,6 +31,7 @@ async fn postgres() {
     for cut in [Cut::Answer, Cut::Request, Cut::Fatal, Cut::Panic] {
         cut_during_commit(&server, cut).await;
     }
+    a_deletion_locks_its_tree_and_no_shard(&server).await;
     hot_statements_use_keys(&server).await;
     listing_a_namespace_reads_only_its_runs(&server).await;
     the_log_is_counted(&server).await;
@@ -233,6 +234,36 @@ async fn an_acquisition_waits_for_a_commit_under_way(server: &Server) {
             .await
             .expect("happened")
     );
+}
+
+async fn a_deletion_locks_its_tree_and_no_shard(server: &Server) {
+    fresh(server, "expiry").await;
+    let store = open(server, "expiry").await;
+    let mut batch = creation(acquire(&store).await, 1, "w");
+    let base = batch.updates[0].branches[0].clone();
+    let mut fork = base.clone();
+    fork.branch_id = "fork".into();
+    fork.ancestors = vec![(base.branch_id.clone(), 1, 4)];
+    batch.updates[0].branches.push(fork);
+    store.execution.commit(batch).await.expect("commit");
+
+    let mut commit = server.connect("expiry").await;
+    let lock = "BEGIN; SELECT FROM shard FOR NO KEY UPDATE";
+    commit.execute(lock).await.expect("lock");
+    let mut other_host = server.connect("expiry").await;
+    let delete_fork = "BEGIN; DELETE FROM history_branch WHERE branch_id = 'fork'";
+    other_host.execute(delete_fork).await.expect("delete");
+    let mut deletion = store.history.history_delete(&base);
+    let waits = "SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted)";
+    tokio::select! {
+        biased;
+        ended = &mut deletion => panic!("the deletion did not wait for the other host: {ended:?}"),
+        () = async { while !server.value::<bool>("expiry", waits).await {} } => {}
+    }
+    other_host.execute("COMMIT").await.expect("commit");
+    deletion.await.expect("delete");
+    let nodes = "SELECT count(*) FROM history_node";
+    assert_eq!(server.value::<i64>("expiry", nodes).await, 0);
 }
 
 /// The connection breaks during COMMIT: the outcome is unknown, and is settled by acquiring and asking.

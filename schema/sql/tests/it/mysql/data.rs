@@ -124,7 +124,7 @@ pub(super) async fn trims_pass_no_rows_that_a_snapshot_keeps(server: &Mysqld) {
     assert!(pages[4] < pages[1] * 3 / 2, "pages read: {pages:?}");
 }
 
-/// A deletion blocks the commits of its shard, so its round trips limit the rate of retention.
+/// Deletions take turns, so their round trips limit the rate of retention. They need no shard's lock.
 pub(super) async fn history_deletions_take_two_round_trips(server: &Mysqld) {
     let fence = acquire(&server.empty_store().await).await;
     let relay = Relay::start(server.port).await;
@@ -134,6 +134,9 @@ pub(super) async fn history_deletions_take_two_round_trips(server: &Mysqld) {
     for batch in batches {
         store.execution.commit(batch).await.expect("commit");
     }
+    let mut commit = server.root("meridian").await.expect("connect");
+    let lock = "BEGIN; SELECT * FROM shard FOR UPDATE";
+    commit.execute(lock).await.expect("lock");
     store.history.history_delete(&first).await.expect("delete");
     let requests = relay.requests();
     let deleted = store.history.history_delete(&counted).await;
