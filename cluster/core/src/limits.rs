@@ -12,6 +12,9 @@ use crate::{Limits, MutableState, Refusal};
 /// The identity of decisions that the server makes by itself.
 pub const SERVER: &str = "history-service";
 
+/// The largest input that the state always copies from history.
+pub(crate) const COPIED_BYTES_MAX: usize = 1 << 10;
+
 /// The identity under which a reset ends the run that it replaces.
 pub const RESETTER: &str = "history-resetter";
 

@@ -21,8 +21,10 @@ use crate::{
 };
 
 mod started;
+mod view;
 
 pub use started::{start_confirmed_eager, started};
+pub use view::ActivityView;
 
 /// RecordActivityTaskHeartbeat, by token or id.
 pub async fn heartbeat(

@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
+use proto_ids::RunKey;
 use proto_messages::{
     meridian::history::v1::{self as history, operate_activities_request::Operation},
     temporal::api::{
         activity::v1::ActivityOptions,
-        command::v1::{Command, ScheduleActivityTaskCommandAttributes, command::Attributes},
+        command::v1::{
+            Command, FailWorkflowExecutionCommandAttributes, ScheduleActivityTaskCommandAttributes,
+            command::Attributes,
+        },
         common::v1::{ActivityType, Priority, RetryPolicy},
         enums::v1::{CommandType, EventType as E, PendingActivityState as State},
         failure::v1::Failure,
@@ -158,6 +162,78 @@ async fn an_eager_activity_comes_back_with_the_completion_and_is_not_dispatched(
         .filter(|e| **e == E::ActivityTaskCompleted)
         .count();
     assert!(done > 0);
+}
+
+#[tokio::test]
+async fn large_inputs_are_stored_only_in_history() {
+    const BYTES: usize = 50_000;
+    let input = payloads(&"x".repeat(BYTES));
+    let world = World::new().await;
+    let mut request = start_request("large");
+    request.input = input.clone();
+    let run_id = world.start_with(request).await.unwrap().run_id;
+    let commands = (0..6).map(|id| {
+        let mut command = schedule(&id.to_string());
+        if let Some(Attributes::ScheduleActivityTaskCommandAttributes(a)) = &mut command.attributes
+        {
+            a.input = input.clone();
+            a.request_eager_execution = true;
+        }
+        command
+    });
+    let task = world.poll().await;
+    world.reads.hold(true);
+    let response = world.complete(&task, commands.collect()).await.unwrap();
+    let mut tasks = response.activity_tasks;
+    assert_eq!(
+        tasks.len(),
+        5,
+        "the sixth exceeds its share of the response"
+    );
+    tasks.push(world.poll_activity().await);
+    assert!(tasks.iter().all(|task| task.input == input));
+    world.reads.hold(false);
+
+    let key = RunKey::new(NS, "large", run_id);
+    let shard = world
+        .shards
+        .for_workflow(&key.namespace_id, &key.workflow_id);
+    let shard = shard.await.unwrap().id();
+    let stored = world.store.store().execution.run_load(shard, &key).await;
+    let stored = stored.unwrap().unwrap();
+    let items: usize = stored.items.iter().map(|(_, item)| item.len()).sum();
+    assert!(stored.start.len() + stored.hot.len() + items < BYTES);
+
+    // A new owner has no cached events.
+    let world = world.reopen().await;
+    fail(&world, &tasks[0]).await;
+    assert!(world.poll_activity().await.input == input);
+}
+
+#[tokio::test]
+async fn a_retried_workflow_keeps_its_large_input() {
+    let input = payloads(&"x".repeat(50_000));
+    let world = World::new().await;
+    let mut request = start_request("retried");
+    request.input = input.clone();
+    request.retry_policy = Some(RetryPolicy {
+        initial_interval: Some(duration_to_proto(Duration::from_millis(20))),
+        backoff_coefficient: 1.0,
+        ..Default::default()
+    });
+    world.start_with(request).await.unwrap();
+    let failure = Attributes::FailWorkflowExecutionCommandAttributes(
+        FailWorkflowExecutionCommandAttributes {
+            failure: Some(Failure::default()),
+        },
+    );
+    let commands = vec![command(CommandType::FailWorkflowExecution, failure)];
+    world.complete(&world.poll().await, commands).await.unwrap();
+    assert!(matches!(
+        &world.events("retried", "").await[0].attributes,
+        Some(history_event::Attributes::WorkflowExecutionStartedEventAttributes(a))
+            if a.attempt == 2 && a.input == input
+    ));
 }
 
 async fn fail(world: &World, task: &api::PollActivityTaskQueueResponse) {

@@ -146,6 +146,7 @@ fn cluster(name: &str, version: i64) -> ClusterInfo {
         shard_count: 4,
         initial_failover_version: version,
         failover_version_increment: 10,
+        format_level: Some(proto_ids::FormatLevel::LATEST),
         ..ClusterInfo::default()
     }
 }

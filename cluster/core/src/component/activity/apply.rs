@@ -22,7 +22,7 @@ use crate::{
     apply::{Placing, Scope},
     decision::Decision,
     event::{Attributes, corrupt, event_time},
-    limits::SERVER,
+    limits::{COPIED_BYTES_MAX, SERVER},
     task::TaskKind,
     transition::Corrupt,
 };
@@ -89,14 +89,11 @@ pub(super) fn place(ms: &mut MutableState, event: &mut HistoryEvent, placing: &m
 
 /// Whether the state keeps a copy of the input and header, which spares the start a read of history.
 ///
-/// A rebuilt state is one write, so the copies must stay bounded. The allowance shrinks with the
-/// number of `pending` activities; 2,000 of them hold less than 4 MiB.
-fn is_small(a: &ActivityTaskScheduledEventAttributes, pending: usize) -> bool {
-    const FIRST_BYTES_MAX: usize = 256 << 10;
-    const ALWAYS_BYTES_MAX: usize = 1 << 10;
+/// Each change of the activity writes the copy again, and a rebuilt state has all copies in one write.
+fn is_small(a: &ActivityTaskScheduledEventAttributes) -> bool {
     let bytes = a.input.as_ref().map_or(0, Message::encoded_len)
         + a.header.as_ref().map_or(0, Message::encoded_len);
-    bytes <= ALWAYS_BYTES_MAX.max(FIRST_BYTES_MAX / (pending + 1))
+    bytes <= COPIED_BYTES_MAX
 }
 
 impl MutableState {
@@ -115,9 +112,8 @@ impl MutableState {
             false => event_time(event),
         };
         let schedule_to_close = duration_from_proto(a.schedule_to_close_timeout.as_ref());
-        let is_copied = !scope.limits.bounds_activity_payloads
-            || self.standalone.is_some()
-            || is_small(a, self.activities.len());
+        let is_copied =
+            !scope.limits.bounds_activity_payloads || self.standalone.is_some() || is_small(a);
         let mut activity = ActivityInfo {
             version: FailoverVersion::new(event.version),
             scheduled_event_id: id,

@@ -2,6 +2,7 @@
 
 use std::{fmt, time::Duration};
 
+use prost::Message;
 use proto_messages::{
     temporal::api::{
         command::v1::ScheduleActivityTaskCommandAttributes,
@@ -151,18 +152,24 @@ pub(super) fn write(
 ) -> Result<(), Refusal> {
     let limits = cx.decision.ctx.limits;
     let may_be_eager = limits.eager_activities && !cx.decision.ms.is_paused();
-    let eager = a.request_eager_execution && may_be_eager;
+    let eager = a.request_eager_execution && may_be_eager && fits_response(&a, cx.done.eager.len());
     let run_timeout = cx.decision.ms.start.run_timeout;
     let id = cx.write(scheduled(a, run_timeout, cx.completed, limits))?;
-    // An eager task is built from the state alone.
-    if eager
-        && let Some(activity) = cx.decision.ms.activities.0.get_mut(&id)
-        && !activity.payloads_in_history
-    {
+    if eager && let Some(activity) = cx.decision.ms.activities.0.get_mut(&id) {
         activity.eager = true;
         cx.done.eager.push(id);
     }
     Ok(())
+}
+
+/// Whether a response that has `earlier` eager tasks has room for this one. The allowance shrinks,
+/// so that the payloads of 2,000 tasks stay below gRPC's default limit of 4 MiB.
+fn fits_response(a: &ScheduleActivityTaskCommandAttributes, earlier: usize) -> bool {
+    const FIRST_BYTES_MAX: usize = 256 << 10;
+    const ALWAYS_BYTES_MAX: usize = 1 << 10;
+    let bytes = a.input.as_ref().map_or(0, Message::encoded_len)
+        + a.header.as_ref().map_or(0, Message::encoded_len);
+    bytes <= ALWAYS_BYTES_MAX.max(FIRST_BYTES_MAX / (earlier + 1))
 }
 
 /// The event that schedules an activity, for the workflow task that the event `completed` ended.

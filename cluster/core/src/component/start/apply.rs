@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use proto_ids::{EventId, RunId, RunKey, Timestamp};
 use proto_messages::{
+    schedule::TASK_QUEUE,
     temporal::api::{
+        common::v1::Payloads,
         enums::v1::WorkflowExecutionStatus,
         history::v1::{HistoryEvent, WorkflowExecutionStartedEventAttributes},
         workflow::v1::ResetPoints,
@@ -17,6 +20,7 @@ use crate::{
     MutableState,
     apply::Scope,
     event::{Attributes, corrupt, event_time},
+    limits::COPIED_BYTES_MAX,
     task::TaskKind,
     transition::Corrupt,
 };
@@ -32,6 +36,17 @@ pub(super) fn apply(
         ms.started(event, a, scope)?;
     }
     Ok(())
+}
+
+/// Workers read the input from history, so the state copies a large one only if the server reads it:
+/// to start the next run, or to execute a batch job or a standalone activity.
+fn copied_input(key: &RunKey, a: &WorkflowExecutionStartedEventAttributes) -> Option<Payloads> {
+    let input = a.input.as_ref()?;
+    let may_repeat = a.retry_policy.is_some() || !a.cron_schedule.is_empty();
+    let is_run_by_server = key.workflow_id.activity_id().is_some()
+        || a.task_queue.as_ref().is_some_and(|q| q.name == TASK_QUEUE);
+    (may_repeat || is_run_by_server || input.encoded_len() <= COPIED_BYTES_MAX)
+        .then(|| input.clone())
 }
 
 impl MutableState {
@@ -63,7 +78,7 @@ impl MutableState {
                 .as_ref()
                 .map(|q| q.name.clone())
                 .unwrap_or_default(),
-            input: a.input.clone(),
+            input: copied_input(&self.key, a),
             header: a.header.clone(),
             start_time: at,
             execution_time: at.plus(backoff),

@@ -21,7 +21,7 @@ pub struct StartInfo {
     pub workflow_type: WorkflowType,
     /// The queue of its workflow tasks.
     pub task_queue: String,
-    /// The input.
+    /// The input. A large one is missing unless the run can repeat, or the server executes it.
     pub input: Option<Payloads>,
     /// The header.
     pub header: Option<Header>,

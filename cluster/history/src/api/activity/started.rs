@@ -3,9 +3,7 @@
 use proto_ids::{EventId, RunKey};
 use proto_messages::{
     meridian::history::v1::RecordActivityTaskStartedRequest,
-    temporal::api::{
-        history::v1::history_event::Attributes, workflowservice::v1::PollActivityTaskQueueResponse,
-    },
+    temporal::api::workflowservice::v1::PollActivityTaskQueueResponse,
 };
 use tonic::Status;
 
@@ -20,7 +18,8 @@ use cluster_deployments::version;
 use cluster_rpc::status;
 use cluster_shard::Shard;
 
-use crate::{api, deliveries::Delivery, engine::Engine, error, events, poll};
+use super::view::ActivityView;
+use crate::{api, deliveries::Delivery, engine::Engine, error};
 
 /// Starts the attempt, and returns the response to the poll.
 pub async fn started(
@@ -77,25 +76,13 @@ pub async fn started(
         if !was_started {
             delivery = engine.deliveries.of_activity(&shard, &ms.key, activity);
         }
-        let stored = activity.payloads_in_history.then(|| {
-            let branch = ms.versions.current().branch.clone();
-            (ms.key.clone(), branch, activity.scheduled_batch_id)
-        });
-        let task = poll::activity_task(ms, activity, namespace.name.as_str());
-        Ok((transition, Some((task, stored))))
+        let view = ActivityView::new(ms, activity, namespace.name.as_str());
+        Ok((transition, Some(view)))
     });
-    let (mut task, stored) = updated.await?.value.ok_or_else(|| {
+    let view = updated.await?.value.ok_or_else(|| {
         status::not_found("the activity is paused, or waits for a version transition")
     })?;
-    if let Some((key, branch, batch)) = stored {
-        let event = Box::pin(events::one(&shard, &key, &branch, batch, scheduled)).await?;
-        let Some(Attributes::ActivityTaskScheduledEventAttributes(a)) = event.attributes else {
-            return Err(Status::data_loss(format!(
-                "event {scheduled} of run {key} does not schedule an activity"
-            )));
-        };
-        (task.input, task.header) = (a.input, a.header);
-    }
+    let task = view.into_task(&shard).await?;
     delivery.complete();
     Ok(task)
 }
@@ -108,7 +95,7 @@ pub async fn start_confirmed_eager(
     key: &RunKey,
     scheduled_event_id: EventId,
     identity: &str,
-) -> Option<(PollActivityTaskQueueResponse, Delivery)> {
+) -> Option<(ActivityView, Delivery)> {
     let shard = shard.unconfirmed();
     let updated = engine.update(&shard, key, |ms, ctx| {
         let start = StartActivity {
@@ -123,8 +110,8 @@ pub async fn start_confirmed_eager(
         let started = activity
             .filter(|activity| activity.is_started())
             .map(|activity| {
-                let task = poll::activity_task(ms, activity, &ctx.limits.namespace);
-                (task, engine.deliveries.of_activity(&shard, key, activity))
+                let view = ActivityView::new(ms, activity, &ctx.limits.namespace);
+                (view, engine.deliveries.of_activity(&shard, key, activity))
             });
         Ok((transition, started))
     });

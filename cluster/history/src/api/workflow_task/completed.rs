@@ -11,9 +11,7 @@ use proto_messages::{
     temporal::api::{
         command::v1::{Command, command::Attributes},
         enums::v1::WorkflowTaskFailedCause,
-        workflowservice::v1::{
-            PollActivityTaskQueueResponse, RespondWorkflowTaskCompletedResponse,
-        },
+        workflowservice::v1::RespondWorkflowTaskCompletedResponse,
     },
 };
 use tonic::Status;
@@ -28,11 +26,11 @@ use cluster_shard::Shard;
 
 use super::{eviction, page};
 use crate::{
-    api,
+    api::{self, activity::ActivityView},
     completion_pages::Paged,
     deliveries::Delivery,
     engine::Engine,
-    poll::{self, Extent, TaskView},
+    poll::{Extent, TaskView},
     settings::{CROSS_NAMESPACE, SIGNAL_WITH_START_FROM_WORKFLOW},
     token,
 };
@@ -40,7 +38,7 @@ use crate::{
 /// Data for the answer and the buffered queries, taken under the run's lock.
 struct Done {
     next_task: Option<TaskView>,
-    activities: Vec<PollActivityTaskQueueResponse>,
+    activities: Vec<ActivityView>,
     /// The eager activities that start only after the standby has confirmed the completion.
     unstarted_activities: Vec<EventId>,
     deliveries: Vec<Delivery>,
@@ -217,7 +215,6 @@ async fn respond(
     mut done: Done,
 ) -> Result<RespondWorkflowTaskCompletedResponse, Status> {
     let mut answer = RespondWorkflowTaskCompletedResponse {
-        activity_tasks: done.activities,
         reset_history_event_id: done.reset_history_event_id,
         ..Default::default()
     };
@@ -226,10 +223,13 @@ async fn respond(
     }
     for id in done.unstarted_activities {
         let start = api::activity::start_confirmed_eager(engine, shard, key, id, identity);
-        if let Some((task, delivery)) = Box::pin(start).await {
-            answer.activity_tasks.push(task);
+        if let Some((view, delivery)) = Box::pin(start).await {
+            done.activities.push(view);
             done.deliveries.push(delivery);
         }
+    }
+    for view in done.activities {
+        answer.activity_tasks.push(view.into_task(shard).await?);
     }
     done.deliveries.into_iter().for_each(Delivery::complete);
     Ok(answer)
@@ -269,7 +269,7 @@ impl Done {
             for activity in eager {
                 if activity.is_started() {
                     done.activities
-                        .push(poll::activity_task(ms, activity, namespace));
+                        .push(ActivityView::new(ms, activity, namespace));
                     done.deliveries
                         .push(engine.deliveries.of_activity(shard, &ms.key, activity));
                 } else {
