@@ -108,11 +108,17 @@ struct Entries {
     closed: VecDeque<Weak<Entry>>,
     /// The same for entries that became empty.
     empty: VecDeque<Weak<Entry>>,
+    /// This shard's part of the host's count of closed entries.
+    closed_counted: usize,
 }
 
 /// Entries without an open run that a shard keeps: what follows a close (the tasks, the visibility row, clients that
 /// look at the result) finds them, later readers may load them again.
 const CLOSED_KEPT: usize = 512;
+/// The same for all shards of a host. Beyond it, a shard that closes a run evicts its oldest ones.
+const HOST_CLOSED_KEPT: usize = 4_096;
+/// A shard may always keep this many, even if idle shards hold the host's whole allowance.
+const CLOSED_KEPT_MIN: usize = 8;
 /// Empty entries that a shard keeps. The newest ones are still in use, and cannot be evicted.
 const EMPTY_KEPT: usize = 8;
 
@@ -269,6 +275,7 @@ impl Cache {
         for entry in entries.by_key.values() {
             entry.forget(host);
         }
+        Host::recount(&host.closed_entries, entries.closed_counted, 0);
         *entries = Entries::default();
     }
 }
@@ -300,7 +307,13 @@ impl Entries {
 
     fn evict_inactive(&mut self, host: &Host, kind: Inactive) -> Vec<Arc<Entry>> {
         let kept = match kind {
-            Inactive::Closed => CLOSED_KEPT,
+            Inactive::Closed => {
+                let all = host.closed_entries.load(Ordering::Relaxed);
+                let others = all.saturating_sub(self.closed_counted);
+                HOST_CLOSED_KEPT
+                    .saturating_sub(others)
+                    .clamp(CLOSED_KEPT_MIN, CLOSED_KEPT)
+            }
             Inactive::Empty => EMPTY_KEPT,
         };
         let mut evicted = Vec::new();
@@ -320,6 +333,8 @@ impl Entries {
                 false => self.queue(kind).push_back(Arc::downgrade(&entry)),
             }
         }
+        Host::recount(&host.closed_entries, self.closed_counted, self.closed.len());
+        self.closed_counted = self.closed.len();
         evicted
     }
 

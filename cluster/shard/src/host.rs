@@ -72,6 +72,8 @@ pub(crate) struct Host {
     /// Notified when a shard is lost.
     pub(crate) lost: tokio::sync::Notify,
     pub(crate) cache_bytes: AtomicUsize,
+    /// The cached workflows of all shards that have no open run.
+    pub(crate) closed_entries: AtomicUsize,
     pub(crate) event_cache_bytes: AtomicUsize,
     /// Runs of which the log says that they cannot be read.
     unreadable: Mutex<HashSet<RunKey>>,
@@ -101,6 +103,7 @@ impl Host {
             last_stalls: Mutex::default(),
             lost: tokio::sync::Notify::new(),
             cache_bytes: AtomicUsize::new(0),
+            closed_entries: AtomicUsize::new(0),
             event_cache_bytes: AtomicUsize::new(0),
             unreadable: Mutex::default(),
             copies: Mutex::default(),

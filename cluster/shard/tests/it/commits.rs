@@ -427,8 +427,18 @@ async fn a_transaction_reads_a_missing_run_only_once() {
 /// open ones are there.
 #[tokio::test]
 async fn closed_runs_leave_the_cache_first() {
+    the_oldest_closed_run_is_evicted(1, 700).await;
+}
+
+/// No shard reaches its own limit.
+#[tokio::test]
+async fn the_shards_of_a_host_share_a_limit_on_closed_runs() {
+    the_oldest_closed_run_is_evicted(16, 4_500).await;
+}
+
+async fn the_oldest_closed_run_is_evicted(shard_count: i32, runs: usize) {
     let mut options = crate::world::quick();
-    options.shard_count = 1;
+    options.shard_count = shard_count;
     let world = World::with(options, crate::world::namespace(), false);
     let loads = || {
         let text = world.metrics.text();
@@ -439,7 +449,7 @@ async fn closed_runs_leave_the_cache_first() {
             .unwrap_or(0)
     };
     world.start("open").await.unwrap();
-    for n in 0..700 {
+    for n in 0..runs {
         let id = format!("w{n}");
         world.start(&id).await.unwrap();
         let request = cluster_core::component::close::Terminate::default();
@@ -447,7 +457,7 @@ async fn closed_runs_leave_the_cache_first() {
     }
     let before = loads();
     world.signals("open").await;
-    world.signals("w699").await;
+    world.signals(&format!("w{}", runs - 1)).await;
     assert_eq!(loads(), before, "still there");
     world.signals("w0").await;
     assert_eq!(loads(), before + 1, "read again");
