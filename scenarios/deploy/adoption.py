@@ -86,13 +86,8 @@ class Adoption:
         require_failure(f"{self.apply} --reduce-protection", 5, "done: remove cluster east from west")
         self.deploy("witness", "north")
         shutil.copytree(self.pair / "west", self.hosts["west"].home / "west", dirs_exist_ok=True)
-        applying = self.hosts["north"].start(MERIDIAN, *self.apply.split())
-        status = ["auto", "status", *profile(self.pair, "west").split()]
-        wait_for("only the interval remains", lambda: b"minimum time" in subprocess.run([MERIDIAN, *status], capture_output=True, check=False).stdout)
-        applying.kill()
-        applying.wait()
-        # Stands in for the five minutes after the forced failover.
-        meridian(f"auto enable --min-interval 1s {profile(self.pair, 'west')}")
+        # Saves the five minutes after the forced failover.
+        description.write_text(description.read_text().replace("protection = ", 'min_interval = "1s"\nprotection = '))
         self.require_armed("west")
         results = json.loads(meridian(f"verify --full -n orders -o json {profile(self.pair, 'west')}"))["verifications"]
         assert {(one["from"], one["to"]) for one in results if one["checked_runs"]} == {("west", "north"), ("north", "west")}, results

@@ -162,15 +162,15 @@ class Lifecycle:
             self.update_application()
             self.require_refusal(r"\[temporal\].*", "", "may still replicate with Temporal")
             self.edit("keep_replica = true\n", printed_toml(MIGRATION, "keep_replica"))
+            # Saves the five minutes that the reader waits after the handover, and after the takeover.
+            self.edit("(?=protection = )", 'min_interval = "1s"\n')
             page.run("4. Leave Temporal")
             temporal.kill()
         assert not page.remaining
 
     def lose_and_rebuild_west(self, page: Page) -> None:
-        # Stands in for the five minutes that the reader waits after the takeover.
-        meridian(f"auto enable --min-interval 1s {profile(self.pair, 'west')}")
         self.require_refusal('/west"', '/empty"', "orders is active in west")
-        self.require_refusal('"automatic"', '"asynchronous"', "--reduce-protection")
+        self.require_refusal('min_interval.*"automatic"', 'protection = "asynchronous"', "--reduce-protection")
         home = self.hosts["west"].home
         os.kill(int((home / "meridian-west.pid").read_text()), signal.SIGKILL)
         shutil.rmtree(home)

@@ -16,7 +16,7 @@ use proto_ids::duration_argument;
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo, workflowservice::v1::UpdateNamespaceRequest,
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::{Format, GlobalArgs, REFUSED, connect::Server, output};
@@ -39,7 +39,8 @@ pub enum AutoCommand {
 }
 
 /// What the active cluster does without its standby.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum WithoutStandby {
     /// Acknowledge writes alone. No failover happens until the standby has caught up.
     Continue,

@@ -362,6 +362,32 @@ global:
 }
 
 #[test]
+fn plaintext_applies_only_to_single_hosts_and_never_to_the_cluster_token() {
+    let load = |host: &str, more: &str| {
+        let remotes = "remoteClusters: { east: { client: { rootCaFiles: [ca] } } }";
+        with(&format!(
+            "global: {{ tls: {{ {remotes}, plaintextRemoteClusters: ['{host}'] }}, {more} }}"
+        ))
+    };
+    assert_eq!(
+        load("fd00::1", "").expect("valid").tls.plaintext_remotes,
+        ["[fd00::1]"]
+    );
+    for host in ["*", "old:7233", "east"] {
+        assert!(load(host, "").expect_err(host).contains("must be one host"));
+    }
+    let token = load(
+        "old",
+        "authorization: { remoteClusterAuth: { tokenFile: token } }",
+    );
+    assert!(
+        token
+            .expect_err("a token")
+            .contains("never sent in plaintext")
+    );
+}
+
+#[test]
 fn tls_for_an_ipv6_peer_is_keyed_by_the_host_of_its_address() {
     for host in ["fd00::1", "[fd00::1]"] {
         let entry = format!("'{host}': {{ client: {{ rootCaFiles: [ca] }} }}");

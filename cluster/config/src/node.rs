@@ -70,6 +70,7 @@ pub struct NodeConfig {
 
 /// A file, and the content that was read from it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub struct FileDigest {
     /// The path as it was given.
     pub path: PathBuf,
@@ -202,6 +203,13 @@ impl MembershipConfig {
              addresses announce 127.0.0.1; set it if the cluster runs on several machines"
                 .to_owned()
         })
+    }
+}
+
+impl FileDigest {
+    /// Pairs a path with the digest of its content.
+    pub fn new(path: PathBuf, digest: String) -> Self {
+        Self { path, digest }
     }
 }
 

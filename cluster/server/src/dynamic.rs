@@ -92,10 +92,7 @@ pub(crate) async fn follow(
     let found = read(&config.path)?;
     log_notes(&config.path, &found);
     settings.publish(found.values);
-    let (in_use, receiver) = watch::channel(FileDigest {
-        path: config.path.clone(),
-        digest: found.digest,
-    });
+    let (in_use, receiver) = watch::channel(FileDigest::new(config.path.clone(), found.digest));
     tasks.spawn_restarting(TaskKind::Background, "dynamic-config", move || {
         keep_reading(config.clone(), settings.clone(), in_use.clone(), at_start)
     });

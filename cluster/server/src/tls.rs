@@ -87,7 +87,7 @@ impl InUse {
         let stores = self.stores.lock();
         let files = stores.iter().flat_map(Store::digests);
         files
-            .map(|(path, digest)| FileDigest { path, digest })
+            .map(|(path, digest)| FileDigest::new(path, digest))
             .collect()
     }
 

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import os
-import re
 import subprocess
 import sys
 import urllib.request
@@ -17,7 +16,6 @@ from temporalio.client import Client
 from scenarios.frozen.stores import postgres_server
 from scenarios.upgrade.servers import (
     NAMESPACE,
-    SERVICES,
     TIMEOUT,
     command,
     succeed,
@@ -34,6 +32,8 @@ WITNESS = "10.77.3.1"
 WITNESS_PORTS = [2379, 2479, 2579]
 WITNESS_QUOTA_MIB = 32
 ONE_WAY_SECONDS = 0.02
+# An exit code of `meridian pair apply`.
+STEPS_REMAIN = 5
 
 
 class Site:
@@ -84,11 +84,11 @@ class Deployment:
         databases = [f"--database={site.name}=postgres://meridian@{site.database}/meridian" for site in SITES]
         others = [f"--balancer={APPLICATION}", f"--witness={WITNESS}", f"--namespace={NAMESPACE}", f"--dir={self.pair}"]
         await succeed(self.binary, "pair", "init", *sites, *databases, *others)
+        await self._describe()
         self._start_witness()
         await asyncio.gather(*map(self._start_site, SITES))
         self._spawn("haproxy", APPLICATION, ["haproxy", "-f", "haproxy.cfg"], self.pair, {"ADMIN_SOCKET": "unix@haproxy.sock"})
-        for words in ("pair connect --also-profile east", "namespace update --durability sync", "auto enable --min-interval 0s"):
-            await self.cli(SITES[0], words)
+        await succeed(self.binary, "pair", "apply", f"--dir={self.pair}")
         self._spawn("worker", APPLICATION, [sys.executable, HERE / "worker.py", f"{APPLICATION}:7233", NAMESPACE], self.pair / "client")
 
     def volume(self, site: Site) -> Path:
@@ -100,7 +100,7 @@ class Deployment:
             self.databases[site].query("postgres", statement)
 
     async def start_host(self, site: Site, host: str) -> None:
-        self._spawn(host, host, [self.binary, "server", "--config", f"{host}.yaml"], self.pair / site.name)
+        self._spawn(host, host, [self.binary, "server", "--config", "meridian.yaml"], self.pair / site.name, {"HOST_IP": host})
         await until(f"{host} is ready", lambda: self.is_ready(host))
 
     async def stop_host(self, host: str) -> None:
@@ -143,6 +143,19 @@ class Deployment:
         profile = [f"--config-file={self.pair}/temporal.toml", f"--profile={site.name}"]
         return [*words.split(), f"--namespace={NAMESPACE}", *profile, "--output=json"]
 
+    async def _describe(self) -> None:
+        """Adds the hosts and the members of etcd to pair.toml, and generates their files."""
+        description = self.pair / "pair.toml"
+        members = json.dumps([f"{WITNESS}:{port}" for port in WITNESS_PORTS])
+        text = description.read_text().replace(f'witness = "{WITNESS}"', f"etcd = {members}")
+        for site in SITES:
+            hosts = ", ".join(f'{{ ip = "{host}" }}' for host in site.hosts)
+            text = text.replace(f'name = "{site.name}"', f'name = "{site.name}"\nhosts = [{hosts}]')
+        description.write_text(text.replace("protection = ", 'min_interval = "0s"\nprotection = '))
+        result = await command(self.binary, "pair", "apply", f"--dir={self.pair}")
+        if result.returncode != STEPS_REMAIN:
+            raise RuntimeError(f"pair apply exited with {result.returncode}: {result.stderr}")
+
     def _start_witness(self) -> None:
         members = ",".join(f"{port}=http://127.0.0.1:{port + 1}" for port in WITNESS_PORTS)
         for port in WITNESS_PORTS:
@@ -159,18 +172,6 @@ class Deployment:
 
     async def _start_site(self, site: Site) -> None:
         home = self.pair / site.name
-        witness = ",".join(f"{WITNESS}:{port}" for port in WITNESS_PORTS)
-        settings = home / "settings.yaml"
-        settings.write_text(settings.read_text().replace(f"{WITNESS}:7230", witness))
-        own = {"certFile": f"{site.name}.pem", "keyFile": f"{site.name}.key"}
-        internode = {
-            "server": {**own, "clientCaFiles": ["ca.pem"], "requireClientAuth": True},
-            "client": {**own, "rootCaFiles": ["ca.pem"], "serverName": site.balancer},
-        }
-        config = (home / "meridian.yaml").read_text().replace("\n  tls:\n", f"\n  tls:\n    internode: {json.dumps(internode)}\n")
-        for host in site.hosts:
-            services = {service: {"rpc": {"bindOnIP": host}} for service in SERVICES}
-            (home / f"{host}.yaml").write_text(re.sub(r"\nservices:(\n .*)+", f"\nservices: {json.dumps(services)}", config))
         await succeed(self.binary, "schema", "setup", "--config", home / "meridian.yaml")
         for host in site.hosts:
             await self.start_host(site, host)

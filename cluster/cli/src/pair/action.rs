@@ -201,7 +201,9 @@ impl fmt::Display for Action {
             }
             Change::MakeSynchronous { namespace, .. } => write!(f, "make {namespace} synchronous"),
             Change::MakeAsynchronous { namespace } => write!(f, "make {namespace} asynchronous"),
-            Change::Arm { namespace, .. } => write!(f, "turn on automatic failover of {namespace}"),
+            Change::Arm { namespace, .. } => {
+                write!(f, "configure automatic failover of {namespace}")
+            }
             Change::Disarm { namespace } => write!(f, "turn off automatic failover of {namespace}"),
         }
     }

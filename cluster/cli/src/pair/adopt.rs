@@ -103,10 +103,7 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
             .read(BALANCER)?
             .and_then(|_| take_shared_name(&mut sites)),
         helm: master.is_helm,
-        namespaces: vec![Namespace {
-            name: namespace.to_owned(),
-            protection: Protection::Asynchronous,
-        }],
+        namespaces: vec![Namespace::new(namespace, Protection::Asynchronous)],
         sites,
         temporal: None,
     };

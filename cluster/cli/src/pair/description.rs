@@ -3,11 +3,13 @@
 //! The texts of a checked description contain no character that YAML, TOML, a shell or a certificate
 //! pattern would interpret, so templates can insert them between quotes. Paths are the exception.
 
-use std::{collections::BTreeSet, net::Ipv4Addr, path::PathBuf};
+use std::{collections::BTreeSet, net::Ipv4Addr, path::PathBuf, time::Duration};
 
 use anyhow::anyhow;
 use cluster_cli_connection::TlsFiles;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de::Error};
+
+use crate::automatic::WithoutStandby;
 
 mod check;
 mod database;
@@ -46,6 +48,10 @@ pub(super) struct Description {
 pub(super) struct Namespace {
     pub name: String,
     pub protection: Protection,
+    /// These two are options of `meridian auto enable`. An unset one keeps its running value.
+    #[serde(default, deserialize_with = "whole_seconds")]
+    pub min_interval: Option<Duration>,
+    pub without_standby: Option<WithoutStandby>,
 }
 
 /// From weakest to strongest, in the words of `meridian status`.
@@ -171,6 +177,17 @@ impl Description {
     }
 }
 
+impl Namespace {
+    pub(super) fn new(name: &str, protection: Protection) -> Self {
+        Self {
+            name: name.to_owned(),
+            protection,
+            min_interval: None,
+            without_standby: None,
+        }
+    }
+}
+
 impl Protection {
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -227,6 +244,16 @@ impl Temporal {
 /// Returns the host of HOST:PORT.
 pub(super) fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// A policy stores only whole seconds, so any other value would never match it.
+fn whole_seconds<'de, D: Deserializer<'de>>(text: D) -> Result<Option<Duration>, D::Error> {
+    let duration =
+        proto_ids::duration_argument(&String::deserialize(text)?).map_err(Error::custom)?;
+    if duration.subsec_nanos() != 0 {
+        return Err(Error::custom("expected whole seconds, such as 30s or 5m"));
+    }
+    Ok(Some(duration))
 }
 
 fn is_word(text: &str) -> bool {

@@ -137,10 +137,7 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         etcd: Vec::new(),
         balancer: args.balancer.clone(),
         helm: args.helm,
-        namespaces: vec![Namespace {
-            name: args.namespace.clone(),
-            protection,
-        }],
+        namespaces: vec![Namespace::new(&args.namespace, protection)],
         sites: sites.collect(),
         temporal: None,
     };

@@ -11,6 +11,7 @@ use super::{
     description::{Description, Namespace, Protection},
     observed::{Observed, Replica},
 };
+use crate::automatic::WithoutStandby;
 
 /// Returns the actions in their order. The caller runs the first, and then observes again.
 ///
@@ -32,7 +33,7 @@ pub(super) fn actions(
     for wanted in &description.namespaces {
         if !awaits_migration(description, observed, &wanted.name) {
             managed.push((
-                wanted.protection,
+                wanted,
                 replicate(description, observed, wanted, &mut actions),
             ));
         }
@@ -180,8 +181,8 @@ fn replicate(
     namespace.clone()
 }
 
-/// The options of `meridian auto enable` and a suspension are the operator's, and stay.
-fn protect(replica: &Replica, wanted: Protection, standby: &str) -> Vec<Change> {
+fn protect(replica: &Replica, described: &Namespace, standby: &str) -> Vec<Change> {
+    let wanted = described.protection;
     let namespace = replica.name.clone();
     let current = replica.protection();
     if wanted < current {
@@ -199,15 +200,25 @@ fn protect(replica: &Replica, wanted: Protection, standby: &str) -> Vec<Change> 
             standby: standby.to_owned(),
         });
     }
-    if wanted == Protection::Automatic && current < wanted {
-        let policy = match replica.automatic {
-            Setting::On(policy) => Policy {
-                observes: false,
-                ..policy
-            },
-            Setting::Off | Setting::Overridden => Policy::default(),
-        };
+    let policy = policy(replica.automatic, described);
+    if wanted == Protection::Automatic && replica.automatic != Setting::On(policy) {
         changes.push(Change::Arm { namespace, policy });
     }
     changes
+}
+
+/// A suspension stays, and so do the options that the description omits.
+fn policy(running: Setting, described: &Namespace) -> Policy {
+    let running = match running {
+        Setting::On(policy) => policy,
+        Setting::Off | Setting::Overridden => Policy::default(),
+    };
+    Policy {
+        observes: false,
+        waits: described
+            .without_standby
+            .map_or(running.waits, |choice| choice == WithoutStandby::Wait),
+        interval: described.min_interval.unwrap_or(running.interval),
+        from: running.from,
+    }
 }

@@ -120,11 +120,11 @@ impl<'a> Sites<'a> {
             namespace: namespace.name.clone(),
             ..Default::default()
         };
-        let compared = server.replication().compare_runs(request).await;
-        Ok(compared
-            .with_context(|| server.cannot("check the replica"))?
-            .into_inner()
-            .is_partial)
+        match server.replication().compare_runs(request).await {
+            Ok(compared) => Ok(compared.into_inner().is_partial),
+            Err(status) if status.code() == Code::NotFound => Ok(true),
+            Err(status) => Err(status).context(server.cannot("check the replica")),
+        }
     }
 
     async fn read_cluster(&self, name: &str) -> anyhow::Result<Cluster> {

@@ -65,6 +65,11 @@ impl Description {
                 .with_context(|| format!("namespace {name:?}"))?;
             ensure!(names.insert(name), "namespace {name} is listed twice");
             ensure!(
+                namespace.protection == Protection::Automatic
+                    || (namespace.min_interval.is_none() && namespace.without_standby.is_none()),
+                "min_interval and without_standby of {name} need automatic protection"
+            );
+            ensure!(
                 namespace.protection < Protection::Automatic || !self.witness_members().is_empty(),
                 "namespace {name} has automatic protection, which needs `witness` or `etcd`"
             );

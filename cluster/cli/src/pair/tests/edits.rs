@@ -95,6 +95,19 @@ fn a_failover_and_a_suspension_are_not_undone() {
         ..Policy::default()
     });
     assert!(planned(&described(&[]), &observed).is_empty());
+    let options = described(&[(
+        "protection",
+        "min_interval = '1m'\nwithout_standby = 'wait'\nprotection",
+    )]);
+    let action = plan::actions(&options, &observed).unwrap().remove(0);
+    let Change::Arm { policy, .. } = action.change else {
+        panic!("{action}")
+    };
+    assert_eq!(
+        Setting::On(policy).to_string(),
+        "on,wait,interval=60,from=99"
+    );
+    assert_eq!(action.site, "east");
 }
 
 #[test]
@@ -150,7 +163,7 @@ fn temporal_leaves_after_the_handover_and_after_the_second_site_has_joined() {
             "stop replicating orders to active",
             "remove cluster active from west",
             "make orders synchronous",
-            "turn on automatic failover of orders",
+            "configure automatic failover of orders",
         ]
     );
 }
