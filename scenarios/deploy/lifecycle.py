@@ -22,7 +22,14 @@ from typing import Any
 import application
 import document
 import yaml
-from guide import PASSWORD, certificate, create_databases, is_rejected, profile, require_failure
+from guide import (
+    PASSWORD,
+    certificate,
+    create_databases,
+    is_rejected,
+    profile,
+    require_failure,
+)
 from harness import LOGS, ROOT, meridian, run, sandbox, stop, wait_for
 from hosts import Network
 from page import Page
