@@ -5,6 +5,7 @@ Usage: application.py run|verify RECORD ADDRESS [FOLDER], where FOLDER has the c
 
 import asyncio
 import itertools
+import os
 import signal
 import sys
 import uuid
@@ -102,6 +103,9 @@ def credentials(folder: Path) -> TLSConfig:
 async def main(job: str, record: str, address: str, folder: str | None = None) -> None:
     client = await Client.connect(address, namespace="orders", tls=credentials(Path(folder)) if folder else False)
     await {"run": run, "verify": verify}[job](client, Path(record))
+    # The SDK's threads can crash the interpreter while it shuts down.
+    sys.stdout.flush()
+    os._exit(0)
 
 
 if __name__ == "__main__":
