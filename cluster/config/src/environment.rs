@@ -133,7 +133,14 @@ impl Scanned {
         Ok(scanned)
     }
 
-    fn scan(&mut self, mut rest: &str, environment: &Environment<'_>) {
+    fn scan(&mut self, text: &str, environment: &Environment<'_>) {
+        // No reference extends past a `}` or a line's end. Finding those once keeps the time linear.
+        for segment in text.split_inclusive(['}', '\n']) {
+            self.scan_segment(segment, environment);
+        }
+    }
+
+    fn scan_segment(&mut self, mut rest: &str, environment: &Environment<'_>) {
         while let Some(next) = rest.chars().next() {
             if let Some(after) = rest.strip_prefix("$$") {
                 self.push(Reference::Dollar);
@@ -172,17 +179,16 @@ impl Scanned {
         }
     }
 
-    /// Expands the reference that follows `${`, and returns the remaining text.
+    /// Expands the reference that follows `${`, and returns the rest of its segment.
     fn variable<'a>(&mut self, text: &'a str, environment: &Environment<'_>) -> &'a str {
-        let end = text.find(['}', '\n']);
-        let Some(end) = end.filter(|end| text[*end..].starts_with('}')) else {
+        let Some(reference) = text.strip_suffix('}') else {
             let problem = "`${` has no closing `}`; write `$${` for these two characters";
             self.push(Reference::Invalid(problem.to_owned()));
             return text;
         };
-        let (name, default) = match text[..end].split_once(":-") {
+        let (name, default) = match reference.split_once(":-") {
             Some((name, default)) => (name, Some(default)),
-            None => (&text[..end], None),
+            None => (reference, None),
         };
         match (environment(name).filter(|value| !value.is_empty()), default) {
             (Some(value), _) => self.push_variable(name, value),
@@ -191,7 +197,7 @@ impl Scanned {
                 "the environment variable {name} is not set; set it, or give a default with ${{{name}:-...}}"
             ))),
         }
-        &text[end + 1..]
+        ""
     }
 }
 

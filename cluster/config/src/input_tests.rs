@@ -417,3 +417,11 @@ fn a_cassandra_visibility_store_is_refused_with_the_alternatives() {
         "{error}"
     );
 }
+
+#[test]
+fn a_long_line_of_unclosed_references_is_rejected() {
+    // Searching the whole line for each of them would take hours.
+    let text = format!("log:\n  level: {}\n", "${".repeat(200_000));
+    let error = crate::parse(&text, "file".as_ref(), &|_| None).unwrap_err();
+    assert!(error.to_string().contains("has no closing"), "{error}");
+}
