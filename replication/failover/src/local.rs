@@ -1,12 +1,21 @@
 //! The parts of this cluster that moves and comparisons use.
 
+use std::time::Duration;
+
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::{Env, Settings};
 use namespaces::{Clusters, Manager};
+use proto_replication::meridian::replication::v1::{
+    GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
+};
 use replication_peer::remotes::Remotes;
 use replication_verify::results::VerificationStore;
+use tokio::time::{Instant, sleep};
 
 use crate::monitor::Monitor;
+
+/// Covers a puller's backoff and a new connection, and fits into the time limit of the status.
+const RECONNECT_WAIT: Duration = Duration::from_millis(500);
 
 /// This cluster's namespaces and shards, and its connections to the others. Cheap to clone.
 #[derive(Clone)]
@@ -27,4 +36,30 @@ pub struct LocalCluster {
     pub settings: Settings,
     /// The wall clock and ids.
     pub env: Env,
+}
+
+impl LocalCluster {
+    /// Reads the state of the streams that start here, and waits briefly for a missing one.
+    ///
+    /// A frontend closes each connection after some minutes, and its streams return within a few
+    /// round trips. A single read would then report a healthy standby as disconnected.
+    pub(crate) async fn settled_streams(
+        &self,
+        request: GetShardReplicationStatusRequest,
+    ) -> GetShardReplicationStatusResponse {
+        let deadline = Instant::now() + RECONNECT_WAIT;
+        loop {
+            let status = self
+                .shards
+                .get_shard_replication_status(request.clone())
+                .await;
+            let mut streams = status.shards.iter().flat_map(|shard| &shard.remotes);
+            if streams.all(|stream| stream.connected || !stream.ever_connected)
+                || deadline <= Instant::now()
+            {
+                return status;
+            }
+            sleep(RECONNECT_WAIT / 4).await;
+        }
+    }
 }

@@ -200,11 +200,7 @@ pub(crate) async fn own_streams(
         remote_clusters: vec![target.to_string()],
         ..Default::default()
     };
-    let status = deps
-        .cluster()
-        .shards
-        .get_shard_replication_status(request)
-        .await;
+    let status = deps.cluster().settled_streams(request).await;
     summarize(namespace, &status.shards, &status.namespaces)
 }
 

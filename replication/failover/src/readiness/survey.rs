@@ -116,11 +116,7 @@ async fn progress(
         return Ok(progress);
     }
     let request = GetShardReplicationStatusRequest::default();
-    let status = deps
-        .cluster()
-        .shards
-        .get_shard_replication_status(request)
-        .await;
+    let status = deps.cluster().settled_streams(request).await;
     progress.connected_shards = facts::connected_shards(status.shards);
     for backlog in status.namespaces {
         let lag = time::duration_from_proto(backlog.lag.as_ref());

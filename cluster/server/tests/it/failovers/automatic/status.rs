@@ -143,3 +143,25 @@ async fn an_empty_cluster_is_not_protected() {
     );
     stop([empty]).await;
 }
+
+#[tokio::test]
+async fn a_pair_stays_protected_while_its_connections_are_renewed() {
+    simulate();
+    let folder = tempfile::tempdir().unwrap();
+    let lifetime = [("history.ReplicationStreamMaxLifetime", "2s")];
+    let dynamic = settings(folder.path(), &lifetime);
+    let west = start_with_worker("west", |c| c.dynamic = dynamic.clone()).await;
+    let east = start_with_worker("east", |c| c.dynamic = dynamic.clone()).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    east.hears_of(&west).await;
+    until("protected", async || cli(&west, "status").await.0 == 0).await;
+
+    let end = Instant::now() + Duration::from_secs(5);
+    let mut samples = tokio::time::interval(Duration::from_millis(20));
+    while samples.tick().await < end {
+        expect(&west, 0, "status").await;
+    }
+    stop([west, east]).await;
+}
