@@ -11,6 +11,7 @@ mod inventory;
 mod job;
 mod journal;
 mod outage;
+mod probe;
 mod replicate;
 mod report;
 mod schedules;

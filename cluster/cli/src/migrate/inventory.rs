@@ -25,9 +25,8 @@ use tonic::Code;
 
 use super::{
     job::{Job, OWN, REPORT_INTERVAL},
-    replicate,
+    probe, replicate,
     report::MigrationFinding,
-    site::current_run,
 };
 
 const NOT_CHECKED: &str = "not checked: runs, schedules and deployments that are missing from \
@@ -109,11 +108,7 @@ pub(super) async fn check(
 /// Rejects a file that is malformed, outdated or from another database. Returns its number of runs.
 async fn validate(job: &Job<'_>, path: &Path) -> anyhow::Result<usize> {
     // The probes' latest runs were replicated, so an export that has them is recent enough.
-    let mut probes = Vec::new();
-    for id in replicate::probe_ids(job) {
-        let probe = job.temporal.workflow(&job.namespace, current_run(&id));
-        probes.extend(probe.await?.and_then(|probe| probe.execution));
-    }
+    let mut probes = probe::latest_run_ids(job).await?;
     if probes.is_empty() {
         job.warn("not checked: that the inventory was exported after replication began".to_owned());
     }
@@ -121,7 +116,7 @@ async fn validate(job: &Job<'_>, path: &Path) -> anyhow::Result<usize> {
     for run in file::read(path, &job.namespace_id)? {
         let run = run?;
         count += 1;
-        probes.retain(|probe| *probe != run);
+        probes.remove(&run.run_id);
         // The handover would otherwise know only the listed schedules and deployments.
         if let Some(id) = run.workflow_id.strip_prefix(schedule::ID_PREFIX) {
             job.inventory_schedules.borrow_mut().insert(id.to_owned());

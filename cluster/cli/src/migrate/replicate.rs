@@ -1,17 +1,17 @@
 //! Makes Meridian a replica of a namespace that is active in Temporal, and copies the runs that
 //! Temporal lists. The inventory finds the others.
 
+use std::time::Duration;
+
 use anyhow::{Context, bail, ensure};
 use proto_messages::{
     schedule, standalone,
     temporal::api::{
-        common::v1::WorkflowExecution,
         enums::v1::WorkflowExecutionStatus,
         operatorservice::v1::AddOrUpdateRemoteClusterRequest,
         replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
         workflowservice::v1::UpdateNamespaceRequest,
     },
-    time,
 };
 use proto_replication::{
     meridian::replication::v1::{CompareRunsRequest, CompareRunsResponse},
@@ -25,13 +25,14 @@ use tokio::time::{Instant, sleep};
 use super::{
     definitions,
     job::{Job, OWN, POLL_INTERVAL, REPORT_INTERVAL},
+    probe,
     site::{CALL_TIMEOUT, Site},
     system_workflow::SystemWorkflow,
 };
-use crate::clusters;
+use crate::{clusters, output};
 
-/// The probes' ids spread them over Temporal's history hosts.
-const PROBES_MAX: i32 = 16;
+/// Temporal counts verified runs by the page, which takes less than this at the default rate.
+const STALL_AFTER: Duration = Duration::from_secs(120);
 
 /// The namespace divisions that the backfill skips. It copies all others, including users' own.
 const SKIPPED_DIVISIONS: [&str; 5] = [
@@ -125,33 +126,6 @@ async fn replicas(job: &Job<'_>, site: &Site) -> anyhow::Result<Vec<ClusterRepli
     Ok(config.unwrap_or_default().clusters)
 }
 
-pub(super) fn probe_ids(job: &Job<'_>) -> impl Iterator<Item = String> {
-    let count = job.temporal.info.history_shard_count.min(PROBES_MAX);
-    (0..count).map(|number| format!("meridian-migrate:probe:{number}"))
-}
-
-/// Waits until Temporal replicates new writes. Until its history hosts have loaded the namespace's
-/// new cluster, they drop replication tasks, including those of a backfill.
-async fn probe(job: &Job<'_>) -> anyhow::Result<()> {
-    for workflow_id in probe_ids(job) {
-        job.wait("Temporal to replicate new writes", async || {
-            let mut request = job.signal_own(&workflow_id, None);
-            // Closes the probe if the command is killed.
-            request.workflow_execution_timeout = Some(time::duration_to_proto(job.args.timeout));
-            let started = job.temporal.call("start a probe workflow", request).await?;
-            let run = WorkflowExecution {
-                workflow_id: workflow_id.clone(),
-                run_id: started.run_id,
-            };
-            job.meridian.workflow(&job.namespace, run).await
-        })
-        .await?;
-        job.terminate_own(job.temporal, &workflow_id).await?;
-    }
-    job.progress("Temporal replicates new writes");
-    Ok(())
-}
-
 /// Has Temporal send every listed run, and verify that it arrived.
 async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
     use WorkflowExecutionStatus::{Completed, Running};
@@ -164,7 +138,7 @@ async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
     let key = format!("{}:{database}:{version}", job.namespace_id);
     let workflow = SystemWorkflow::new(job, "force-replication", &key);
     if !matches!(workflow.status().await?, Some(Running | Completed)) {
-        probe(job).await?;
+        probe::wait_for_streams(job).await?;
         let division = standalone::DIVISION_ATTRIBUTE;
         let skipped = SKIPPED_DIVISIONS.join("', '");
         let input = json!({
@@ -180,7 +154,13 @@ async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
         workflow.start(&input).await?;
         job.progress("started the backfill");
     }
+    wait_for_backfill(job, &workflow).await
+}
+
+async fn wait_for_backfill(job: &Job<'_>, workflow: &SystemWorkflow<'_>) -> anyhow::Result<()> {
     let mut reported = Instant::now();
+    let mut last_progress = String::new();
+    let mut next_advice = Instant::now() + STALL_AFTER;
     loop {
         match workflow.has_completed().await? {
             Some(true) => break,
@@ -190,10 +170,24 @@ async fn backfill(job: &Job<'_>) -> anyhow::Result<()> {
         if reported.elapsed() >= REPORT_INTERVAL {
             reported = Instant::now();
             check_dead_letters(job).await?;
-            job.progress(match workflow.query("force-replication-status").await {
+            let progress = match workflow.query("force-replication-status").await {
                 Some(status) => backfill_progress(&status),
                 None => "backfilling: Temporal reports no progress".to_owned(),
-            });
+            };
+            job.progress(&progress);
+            if progress != last_progress {
+                last_progress = progress;
+                next_advice = reported + STALL_AFTER;
+            } else if next_advice <= reported {
+                next_advice = reported + STALL_AFTER;
+                job.progress(format!(
+                    "the backfill has not advanced for {}. Unless a low --rate explains that, check \
+                     Temporal's worker service, and both clusters' logs for replication errors. To \
+                     send the runs again, run `{}`, then repeat this command",
+                    output::span(STALL_AFTER),
+                    workflow.terminate_command()
+                ));
+            }
         }
     }
     job.progress("finished the backfill");

@@ -34,6 +34,14 @@ impl<'a> SystemWorkflow<'a> {
         Self { job, kind, id }
     }
 
+    /// Returns the command with which an operator ends the open run.
+    pub(super) fn terminate_command(&self) -> String {
+        format!(
+            "temporal workflow terminate --address {} -n {NAMESPACE} -w {}",
+            self.job.args.from, self.id
+        )
+    }
+
     /// Starts a run, unless one is open.
     pub(super) async fn start(&self, input: &Value) -> anyhow::Result<()> {
         let payload = Payload {
