@@ -180,9 +180,16 @@ impl<'a> Edit<'a> {
                 .get(site)
                 .is_some_and(|cluster| cluster.has(namespace))
             {
-                tell!(
-                    "warning: the old database of {site} was not compared. It may have writes to {name} from before a forced failover"
-                );
+                // The run that accepted the edit has compared the database, or printed the warning.
+                if self.leaving.iter().any(|leaving| leaving == site) {
+                    tell!(
+                        "the old database of {site} cannot be checked again. Keep it if {name} has had a forced failover since the previous `pair apply`"
+                    );
+                } else {
+                    tell!(
+                        "warning: the old database of {site} was not compared. It may have writes to {name} from before a forced failover"
+                    );
+                }
                 continue;
             }
             tell!("checking that {active} has every run of {name} that {site} has");

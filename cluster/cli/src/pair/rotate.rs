@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use super::{
-    authorities::{Authorities, Holder, Phase},
+    authorities::{Authorities, Holder, Phase, WITNESS},
     description::Description,
     directory::Directory,
     files,
@@ -142,7 +142,11 @@ impl<'a> Rotation<'a> {
     fn conclude(mut self, mut steps: Vec<Step>) -> anyhow::Result<ExitCode> {
         let phase = self.authorities.phase();
         let next = if phase == Phase::Settled {
-            steps.extend(self.steps()?.unobservable(&self.report.files));
+            // A step that copies the witness's folder also delivers its revocation list.
+            let copies_witness = steps.iter().any(|step| step.target == WITNESS);
+            let files = self.report.files.iter();
+            let uncovered = files.filter(|file| !copies_witness || file.path != "witness/ca.crl");
+            steps.extend(self.steps()?.unobservable(uncovered));
             "apply"
         } else {
             steps.extend(self.steps()?.for_callers());

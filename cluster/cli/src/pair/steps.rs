@@ -97,8 +97,11 @@ impl<'a> Steps<'a> {
     }
 
     /// Returns the steps for changed files that no host reports.
-    pub(super) fn unobservable(&self, changes: &[FileChange]) -> Vec<Step> {
-        self.for_changed(changes.iter().map(|change| change.path.as_str()))
+    pub(super) fn unobservable<'c>(
+        &self,
+        changes: impl IntoIterator<Item = &'c FileChange>,
+    ) -> Vec<Step> {
+        self.for_changed(changes.into_iter().map(|change| change.path.as_str()))
     }
 
     /// Returns the steps for the holders that only call the clusters, in a phase of a CA's replacement.
