@@ -106,6 +106,9 @@ def check_service_values() -> None:
         rendered = run(*command, f"--set={service}.type=NodePort,{service}.port=81,{service}.nodePort=30081")
         (manifest,) = (text for text in rendered.split("\n---\n") if "nodePort: 30081" in text)
         assert "type: NodePort" in manifest and "port: 81," in manifest, manifest
+    assert "name: health" not in rendered
+    rendered = run(*command, '--set-json=server.frontend.service={"type":"NodePort","healthPort":9090,"healthNodePort":30090}')
+    assert "{ name: health, port: 9090, targetPort: metrics, nodePort: 30090 }" in rendered
 
 
 def apply_platform(kube: Kubernetes, *flags: str) -> Any:

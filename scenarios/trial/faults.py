@@ -70,7 +70,7 @@ class Partition(Fault):
 
     async def fail_over(self) -> str:
         server = f"temporal/{self.failed.name}"
-        await self.deployment.balancer_command(f"disable server {server}; shutdown sessions server {server}")
+        await self.deployment.balancer_command(f"disable server {server}; shutdown sessions server {server}; shutdown sessions server {server}.fallback")
         return await super().fail_over()
 
     async def rejoin(self) -> None:

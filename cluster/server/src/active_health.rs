@@ -2,14 +2,18 @@
 //!
 //! A frontend judges its cluster by the rule on which the standby takes over. Readiness is stricter:
 //! one slow read ends it, and the balancer would then have no cluster at all.
+//!
+//! With `allow=standby`, a standby passes too while its clients can stay connected. The body then
+//! gives the role. `deploy/haproxy/haproxy.cfg` matches on it.
 
 use std::sync::{Arc, OnceLock};
 
+use cluster_config::RedirectionPolicy;
 use cluster_membership::{Membership, Role};
 use http::StatusCode;
 use namespaces::{HostView, Namespace, Registry, WriteRight};
 use proto_ids::ClusterName;
-use replication_failover::Monitor;
+use replication_failover::{ForwardingRoute, Monitor};
 
 const UNAVAILABLE: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
 const NOT_READY: &str = "not ready; see /health/ready";
@@ -24,6 +28,7 @@ pub(crate) struct ActiveHealth {
 struct Frontend {
     monitor: Monitor,
     membership: Membership,
+    redirection: RedirectionPolicy,
 }
 
 impl ActiveHealth {
@@ -33,10 +38,16 @@ impl ActiveHealth {
     }
 
     /// Only a frontend has a monitor.
-    pub(crate) fn follow(&self, monitor: Monitor, membership: Membership) {
+    pub(crate) fn follow(
+        &self,
+        monitor: Monitor,
+        membership: Membership,
+        redirection: RedirectionPolicy,
+    ) {
         self.frontend.get_or_init(|| Frontend {
             monitor,
             membership,
+            redirection,
         });
     }
 
@@ -72,11 +83,33 @@ impl ActiveHealth {
             .is_some_and(|frontend| frontend.monitor.is_cut_off(namespace))
     }
 
+    fn standby_role(&self, namespace: &Arc<Namespace>) -> (StatusCode, &'static str) {
+        // Workers would receive no tasks from a standby that does not forward their polls.
+        let forwards_all =
+            |frontend: &&Frontend| frontend.redirection == RedirectionPolicy::AllApisForwarding;
+        let Some(frontend) = self.frontend.get().filter(forwards_all) else {
+            return (UNAVAILABLE, "the standby does not forward all calls");
+        };
+        match frontend.monitor.forwarding_route(namespace) {
+            ForwardingRoute::Works => (StatusCode::OK, "forwarding"),
+            ForwardingRoute::Uncertain => (StatusCode::OK, "standby"),
+            ForwardingRoute::Broken => {
+                (UNAVAILABLE, "the standby reaches no working active cluster")
+            }
+        }
+    }
+
     fn role(&self, query: &str, is_serving: bool) -> (StatusCode, &'static str) {
         let mut parameters = form_urlencoded::parse(query.as_bytes());
         let Some((_, name)) = parameters.find(|(key, name)| key == "namespace" && !name.is_empty())
         else {
             return (StatusCode::BAD_REQUEST, "use /health/active?namespace=NAME");
+        };
+        let allow = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "allow");
+        let allows_standby = match allow {
+            None => false,
+            Some((_, role)) if role == "standby" => true,
+            Some(_) => return (StatusCode::BAD_REQUEST, "use allow=standby, or omit allow"),
         };
         let Some((registry, cluster)) = self.cluster.get().filter(|_| is_serving) else {
             return (UNAVAILABLE, NOT_READY);
@@ -86,6 +119,7 @@ impl ActiveHealth {
             return (StatusCode::NOT_FOUND, "unknown namespace");
         };
         match namespace.write_right(cluster, HostView::default()) {
+            WriteRight::Standby if allows_standby => self.standby_role(&namespace),
             WriteRight::Standby => (UNAVAILABLE, "standby"),
             // Unlike the other pauses, this one can last until an operator acts.
             WriteRight::PausedAfterRollback => (UNAVAILABLE, "writes are paused"),

@@ -179,7 +179,7 @@ impl Node {
         }
         let running = roles::run(config, roles, &context, &membership, tasks).await?;
         if let Some(monitor) = &running.monitor {
-            active.follow(monitor.clone(), membership.clone());
+            active.follow(monitor.clone(), membership.clone(), config.redirection);
         }
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());

@@ -38,6 +38,8 @@ server:
 
   frontend:
     # Each service also takes a nodePort, unless its type is ClusterIP. Here it applies to `port`.
+    # `healthPort: 9090`, with an optional healthNodePort, adds the port that HAProxy checks. That
+    # port also serves the metrics, without TLS.
     service: { type: ClusterIP, port: 7233, httpPort: 7243, annotations: {} }
     # For other clusters and operators. It exists if tls.peer is set.
     peerService: { type: ClusterIP, port: 7237, annotations: {} }

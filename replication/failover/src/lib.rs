@@ -43,7 +43,7 @@ pub use extension::{Extension, ExtensionDeps};
 pub use host_files::HostFilesPublisher;
 pub use ledger::coverage::CoverageStore;
 pub use local::LocalCluster;
-pub use monitor::Monitor;
+pub use monitor::{Monitor, forwarding::ForwardingRoute};
 pub use operation::log::OperationLog;
 pub use plan::store::PlanStore;
 pub use preflight::{

@@ -31,6 +31,7 @@ use crate::{peer, settings::PROBE_TIMEOUT};
 
 pub(crate) mod commits;
 mod confirming;
+pub(crate) mod forwarding;
 pub(crate) mod link;
 mod poller;
 pub(crate) mod state;
@@ -84,6 +85,8 @@ struct Peer {
     release: Mutex<Option<Release>>,
     /// When a plan last asked. `Some` exactly while a task observes [`Signal::Commits`].
     commits_wanted_at: Mutex<Option<Instant>>,
+    /// `Some` exactly while a task observes the route for forwarded calls.
+    forwarding: Mutex<Option<forwarding::Observation>>,
 }
 
 impl Monitor {

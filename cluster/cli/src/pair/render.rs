@@ -256,7 +256,6 @@ pub(super) fn unit(folder: &str) -> String {
 /// Returns the shipped HAProxy configuration, with this pair as the defaults of its variables.
 pub(super) fn haproxy(description: &Description) -> String {
     let namespace = format!("${{NAMESPACE-{}}}", description.first_namespace());
-    let mut sites = description.sites.iter();
     let mut text = String::new();
     for line in HAPROXY
         .replace("${NAMESPACE-default}", &namespace)
@@ -264,17 +263,19 @@ pub(super) fn haproxy(description: &Description) -> String {
     {
         let shipped = ["west", "east"]
             .into_iter()
-            .find(|name| line.contains(&format!(" server {name} ")));
-        let Some(shipped) = shipped else {
+            .enumerate()
+            .find(|(_, name)| line.contains(&format!("_ADDRESS-{name}:")));
+        let Some((index, shipped)) = shipped else {
             text += line;
             continue;
         };
-        if let Some(site) = sites.next() {
+        if let Some(site) = description.sites.get(index) {
             text += &line
                 .replace(
-                    &format!("server {shipped} "),
-                    &format!("server {} ", site.name),
+                    &format!("server {shipped}"),
+                    &format!("server {}", site.name),
                 )
+                .replace(&format!("/{shipped} "), &format!("/{} ", site.name))
                 .replace(&format!("-{shipped}:"), &format!("-{}:", site.address));
         }
     }

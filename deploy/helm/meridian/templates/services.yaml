@@ -12,6 +12,9 @@ spec:
   ports:
     - { name: grpc, port: {{ $frontend.service.port }}, targetPort: grpc{{ with $frontend.service.nodePort }}, nodePort: {{ . }}{{ end }} }
     - { name: http, port: {{ $frontend.service.httpPort }}, targetPort: http }
+    {{- with $frontend.service.healthPort }}
+    - { name: health, port: {{ . }}, targetPort: metrics{{ with $frontend.service.healthNodePort }}, nodePort: {{ . }}{{ end }} }
+    {{- end }}
 {{- if .Values.server.tls.peer }}
 ---
 apiVersion: v1
