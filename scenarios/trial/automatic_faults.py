@@ -6,7 +6,7 @@ import subprocess
 from datetime import datetime
 from typing import Any
 
-from faults import Destroy, Fault, Freeze
+from faults import Destroy, Fault, Freeze, Kill
 
 from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
@@ -65,6 +65,11 @@ class Automatic(Fault):
 class Destroyed(Automatic, Destroy):
     async def repair(self) -> None:
         await self._replace()
+
+
+class Killed(Automatic, Kill):
+    async def repair(self) -> None:
+        await self.failed.start()
 
 
 class Frozen(Automatic, Freeze):

@@ -3,9 +3,11 @@
 import asyncio
 import json
 import os
+import shutil
 import subprocess
+import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +15,7 @@ from temporalio.client import Client, TLSConfig
 
 from scenarios.frozen.stores import Postgres, postgres_server
 from scenarios.interop.link import Link
+from scenarios.manual.processes import is_listening
 from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, command, succeed, until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -23,12 +26,36 @@ EXIT_UNKNOWN = 3
 METRICS_OFFSET = 8
 LINK_OFFSET = 50
 BALANCER_OFFSET, POSTGRES_OFFSET, ETCD_OFFSET = 200, 201, 202
+GATEWAY_OFFSET = 220
+
+
+def require_environment(binary: Path, programs: Sequence[str], first_port: int) -> None:
+    if not binary.is_file():
+        sys.exit(f"{binary} does not exist; run `cargo build`, or set MERIDIAN_BIN")
+    for program in programs:
+        if not shutil.which(program):
+            sys.exit(f"{program} is not on the PATH; install it")
+    if first_port % 100 != 0 or not 1024 < first_port < 65536 - PORT_COUNT:
+        sys.exit("--port must be a multiple of 100 from 1100 to 65200")
+    for port in filter(is_listening, range(first_port, first_port + PORT_COUNT)):
+        sys.exit(f"port {port} is in use; choose another range with --port")
+
+
+async def is_healthy(port: int, route: str) -> bool:
+    """Whether a health route returns 200."""
+    try:
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        with closing(writer):
+            writer.write(f"GET {route} HTTP/1.0\r\n\r\n".encode())
+            return b" 200 " in await asyncio.wait_for(reader.readline(), 10)
+    except OSError:
+        return False
 
 
 class Cluster:
     """Four processes. `link` carries the peer's connections to this cluster."""
 
-    def __init__(self, name: str, binary: Path, folder: Path, port: int, postgres: Postgres, witness_port: int) -> None:
+    def __init__(self, name: str, binary: Path, folder: Path, port: int, postgres: Postgres, witness_port: int, shards: int) -> None:
         self.name = name
         self.binary = binary
         self.certificates = folder / "certs"
@@ -43,15 +70,15 @@ class Cluster:
         datastore = {**postgres.create(name), "maxConns": 8}
         self.hosts = [Host(folder, name, port + 10 * n, datastore, [service]) for n, service in enumerate(SERVICES)]
         for host in self.hosts:
-            self._extend_config(host)
+            self._extend_config(host, shards)
 
-    def _extend_config(self, host: Host) -> None:
+    def _extend_config(self, host: Host, shards: int) -> None:
         ca = [str(self.certificates / "ca.pem")]
         own = {"certFile": f"{self.certificates}/{self.name}.pem", "keyFile": f"{self.certificates}/{self.name}.key"}
         server = {"server": {**own, "clientCaFiles": ca, "requireClientAuth": True}}
         client = {"client": {**own, "rootCaFiles": ca}}
         config = json.loads(host.config.read_text())
-        config["persistence"]["numHistoryShards"] = SHARDS
+        config["persistence"]["numHistoryShards"] = shards
         config["dynamicConfigClient"] = {"filepath": str(self.settings)}
         config["global"] = {
             "metrics": {"prometheus": {"listenAddress": f"127.0.0.1:{host.port + METRICS_OFFSET}"}},
@@ -123,21 +150,22 @@ class Cluster:
 class Deployment:
     """The clusters in their current roles, and the processes that end with the trial."""
 
-    def __init__(self, stack: AsyncExitStack, binary: Path, folder: Path, port: int) -> None:
+    def __init__(self, stack: AsyncExitStack, binary: Path, folder: Path, port: int, shards: int = SHARDS) -> None:
         self.stack = stack
+        self.port = port
         self.binary = binary
         self.folder = folder
         self.address = f"127.0.0.1:{port + BALANCER_OFFSET}"
         self.closed_address = f"127.0.0.1:{port + PORT_COUNT - 1}"
         self.postgres = stack.enter_context(postgres_server(folder, port + POSTGRES_OFFSET))
         self.etcd_port = port + ETCD_OFFSET
-        self.active = Cluster("west", binary, folder, port, self.postgres, self.etcd_port)
-        self.standby = Cluster("east", binary, folder, port + 100, self.postgres, self.etcd_port)
+        self.active = Cluster("west", binary, folder, port, self.postgres, self.etcd_port, shards)
+        self.standby = Cluster("east", binary, folder, port + 100, self.postgres, self.etcd_port, shards)
         self.clusters = (self.active, self.standby)
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
     async def start(self) -> None:
-        await succeed(self.binary, "certs", "issue", "--dir", self.folder / "certs", "--clusters", "west,east,witness")
+        await succeed(self.binary, "certs", "issue", "--dir", self.folder / "certs", "--clusters", "west,east,witness,gateway")
         for cluster in self.clusters:
             self.stack.callback(cluster.kill)
             for offset, link in enumerate((cluster.link, cluster.witness_link)):
@@ -148,7 +176,6 @@ class Deployment:
         for cluster, peer in (self.clusters, self.clusters[::-1]):
             await cluster.retry_cli(f"cluster upsert --frontend-address 127.0.0.1:{peer.link_port}")
         await self.active.retry_cli(f"namespace register -n {NAMESPACE} --clusters west,east --active-cluster west")
-        self._start_balancer()
         await self.active.retry_cli("replication status")
 
     def witness_urls(self) -> tuple[str, str]:
@@ -173,7 +200,7 @@ class Deployment:
 
         await until("etcd serves", serves)
 
-    def _start_balancer(self) -> None:
+    async def start_balancer(self) -> None:
         # The socket's path is relative because its length is limited.
         variables = {"NAMESPACE": NAMESPACE, "LISTEN_ADDRESS": self.address, "ADMIN_SOCKET": "unix@haproxy.sock"}
         variables["CLOSED_ADDRESS"] = self.closed_address
@@ -181,6 +208,7 @@ class Deployment:
             variables[f"{cluster.name.upper()}_ADDRESS"] = cluster.address
             variables[f"{cluster.name.upper()}_HEALTH_PORT"] = str(cluster.health_port)
         self.spawn("haproxy", ["haproxy", "-f", ROOT / "deploy/haproxy/haproxy.cfg"], variables)
+        await self.wait_for_balancer(self.active)
 
     def spawn(self, name: str, line: Sequence[str | Path], variables: Mapping[str, str] | None = None) -> None:
         """Starts a process that must run until the trial ends."""
@@ -213,7 +241,12 @@ class Deployment:
         names = {cluster.name for cluster in clusters}
 
         async def matches() -> bool:
-            rows = [row.split(",") for row in (await self.balancer_command("show stat -1 4 -1")).split("\n")[1:] if row]
+            try:
+                table = await self.balancer_command("show stat temporal 4 -1")
+            except (FileNotFoundError, ConnectionRefusedError):
+                # HAProxy is still starting.
+                return False
+            rows = [row.split(",") for row in table.split("\n")[1:] if row]
             status, check_status = 17, 36
             return names == {row[1] for row in rows if row[status] == "UP" and row[check_status].endswith("L7OK")}
 
@@ -248,4 +281,5 @@ async def deploy(binary: Path, folder: Path, port: int) -> AsyncIterator[Deploym
     async with AsyncExitStack() as stack:
         deployment = Deployment(stack, binary, folder, port)
         await deployment.start()
+        await deployment.start_balancer()
         yield deployment

@@ -23,7 +23,7 @@ sys.path.append(str(Path(__file__).resolve().parents[2]))
 from automatic_faults import AUTOMATIC_FAULTS, Automatic, LostStandby
 from automatic_round import AutomaticRound, Timeouts
 from checker import Violation
-from deployment import PORT_COUNT, ROOT, deploy
+from deployment import PORT_COUNT, ROOT, deploy, require_environment
 from faults import FAULTS, Fault
 from rounds import Outcome, Round
 from synchronous_round import SynchronousRound
@@ -31,7 +31,6 @@ from temporalio.runtime import Runtime, TelemetryConfig
 from workers import BUILDERS, PROGRAMS
 from workload import CACHE_SIZES
 
-from scenarios.manual.processes import is_listening
 from scenarios.python.program import run_and_exit
 
 SHORT_FAULTS = ["kill", "restore-alone"]
@@ -79,8 +78,6 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     if arguments.repeat < 1 or arguments.hang_after <= 0:
         parser.error("--repeat and --hang-after must be positive")
-    if arguments.port % 100 != 0 or not 1024 < arguments.port < 65536 - PORT_COUNT:
-        parser.error("--port must be a multiple of 100 from 1100 to 65200")
     arguments.fault = arguments.fault or (SHORT_FAULTS if arguments.short else list(AUTOMATIC_FAULTS if arguments.automatic else FAULTS))
     arguments.automatic = not AUTOMATIC_FAULTS.keys().isdisjoint(arguments.fault)
     if arguments.automatic and not FAULTS.keys().isdisjoint(arguments.fault):
@@ -88,16 +85,6 @@ def parse_arguments() -> argparse.Namespace:
     if arguments.lose_workers and not arguments.automatic:
         parser.error("--lose-workers needs automatic faults")
     return arguments
-
-
-def require_environment(arguments: argparse.Namespace, binary: Path) -> None:
-    if not binary.is_file():
-        sys.exit(f"{binary} does not exist; run `cargo build`, or set MERIDIAN_BIN")
-    for program in ["haproxy", *PROGRAMS[arguments.sdk], *(["etcd"] if arguments.automatic else [])]:
-        if not shutil.which(program):
-            sys.exit(f"{program} is not on the PATH; install it")
-    for port in filter(is_listening, range(arguments.port, arguments.port + PORT_COUNT)):
-        sys.exit(f"port {port} is in use; choose another range with --port")
 
 
 def find_missed_targets(kind: type[Fault], outcome: Outcome) -> Iterator[str]:
@@ -119,7 +106,6 @@ async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, 
     # SIGTERM stops the servers as Ctrl-C does.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
     async with deploy(binary, folder, arguments.port) as deployment:
-        await deployment.wait_for_balancer(deployment.active)
         if arguments.automatic:
             await deployment.start_witness()
         (folder / "gates").mkdir()
@@ -185,7 +171,7 @@ def print_trial(trial: Trial) -> None:
 def main() -> int:
     arguments = parse_arguments()
     binary = Path(os.environ.get("MERIDIAN_BIN", ROOT / "target/debug/meridian")).resolve()
-    require_environment(arguments, binary)
+    require_environment(binary, ["haproxy", *PROGRAMS[arguments.sdk], *(["etcd"] if arguments.automatic else [])], arguments.port)
     # The SDK would log each retry during a fault. The clients' record has the errors.
     Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=None)))
     trials: list[Trial] = []

@@ -1,9 +1,11 @@
 // The trial's worker on the Go SDK. docs/internals/application-trial.md specifies the workflow.
 //
 // Arguments: address, certificate folder, gate folder, task queue, workflow cache size.
+// The variable NAMESPACE replaces the namespace "orders", and POLLERS the SDK's number of workflow pollers.
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -125,10 +127,12 @@ func main() {
 	authorities.AppendCertsFromPEM(must(os.ReadFile(certificates + "/ca.pem")))
 	identity := must(tls.LoadX509KeyPair(certificates+"/operator.pem", certificates+"/operator.key"))
 	connection := client.ConnectionOptions{TLS: &tls.Config{RootCAs: authorities, Certificates: []tls.Certificate{identity}}}
-	temporal := must(client.Dial(client.Options{HostPort: address, Namespace: "orders", ConnectionOptions: connection}))
+	namespace := cmp.Or(os.Getenv("NAMESPACE"), "orders")
+	temporal := must(client.Dial(client.Options{HostPort: address, Namespace: namespace, ConnectionOptions: connection}))
 
 	worker.SetStickyWorkflowCacheSize(must(strconv.Atoi(cacheSize)))
-	accounts := worker.New(temporal, taskQueue, worker.Options{})
+	pollers := must(strconv.Atoi(cmp.Or(os.Getenv("POLLERS"), "0")))
+	accounts := worker.New(temporal, taskQueue, worker.Options{MaxConcurrentWorkflowTaskPollers: pollers})
 	accounts.RegisterWorkflow(Account)
 	for _, kind := range []string{"charge", "refund", "local"} {
 		accounts.RegisterActivityWithOptions(newActivity(gates, kind), activity.RegisterOptions{Name: kind})

@@ -1,4 +1,4 @@
-<!-- Lists the jars of the Java worker; see ../workers.py. -->
+<!-- Lists the jars of the Java worker and client; see ../workers.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>meridian</groupId>

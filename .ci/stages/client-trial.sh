@@ -1,0 +1,7 @@
+# shellcheck shell=bash
+stage waits 'Python, Go and Java clients with default retries get no error in switchovers'
+needs postgres debug python haproxy trial-workers
+
+run() {
+  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/trial/client_errors.py --via haproxy --switchovers 4
+}

@@ -1,0 +1,77 @@
+import com.google.gson.Gson;
+import io.grpc.netty.shaded.io.grpc.netty.GrpcSslContexts;
+import io.temporal.client.WorkflowClient;
+import io.temporal.client.WorkflowClientOptions;
+import io.temporal.client.WorkflowOptions;
+import io.temporal.serviceclient.WorkflowServiceStubs;
+import io.temporal.serviceclient.WorkflowServiceStubsOptions;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Scanner;
+
+/**
+ * The trial's client on the Java SDK, with its default retries. ../stock_clients.py has the protocol.
+ *
+ * <p>Arguments: address, certificate folder, task queue.
+ */
+public class TrialClient {
+  private static final Gson JSON = new Gson();
+
+  record Call(String number, String namespace, String method, String workflowId, String argument) {
+    Object send(WorkflowClient client, String taskQueue) {
+      var workflow = client.newUntypedWorkflowStub(workflowId);
+      return switch (method) {
+        case "start" -> {
+          var options = WorkflowOptions.newBuilder().setWorkflowId(workflowId).setTaskQueue(taskQueue);
+          client.newUntypedWorkflowStub("Account", options.build()).start(List.of(argument));
+          yield null;
+        }
+        case "signal" -> {
+          workflow.signal("submit", argument);
+          yield null;
+        }
+        case "update" -> workflow.update("record", Map.class, argument);
+        case "query" -> workflow.query("state", Map.class);
+        case "result" -> workflow.getResult(Map.class);
+        default -> throw new IllegalArgumentException("unknown method " + method);
+      };
+    }
+
+    void respond(WorkflowClient client, String taskQueue) {
+      var response = new HashMap<String, Object>(Map.of("number", number));
+      try {
+        response.put("value", send(client, taskQueue));
+      } catch (RuntimeException error) {
+        response.put("error", error.getClass().getSimpleName() + ": " + error.getCause());
+        error.printStackTrace();
+      }
+      System.out.println(JSON.toJson(response));
+    }
+  }
+
+  public static void main(String[] arguments) throws IOException {
+    Path certificates = Path.of(arguments[1]);
+    var tls =
+        GrpcSslContexts.forClient()
+            .trustManager(certificates.resolve("ca.pem").toFile())
+            .keyManager(
+                certificates.resolve("operator.pem").toFile(),
+                certificates.resolve("operator.key").toFile())
+            .build();
+    var connection = WorkflowServiceStubsOptions.newBuilder().setTarget(arguments[0]);
+    var service = WorkflowServiceStubs.newServiceStubs(connection.setSslContext(tls).build());
+
+    var clients = new HashMap<String, WorkflowClient>();
+    var words = new Scanner(System.in);
+    while (words.hasNext()) {
+      var call = new Call(words.next(), words.next(), words.next(), words.next(), words.next());
+      var options = WorkflowClientOptions.newBuilder().setNamespace(call.namespace()).build();
+      var client =
+          clients.computeIfAbsent(call.namespace(), name -> WorkflowClient.newInstance(service, options));
+      new Thread(() -> call.respond(client, arguments[2])).start();
+    }
+  }
+}

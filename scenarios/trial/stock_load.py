@@ -1,0 +1,158 @@
+"""The workflows of the stock clients.
+
+Slow workflows start all the time, so a fault finds old waits without a pause before each round. Busy
+workflows run only around a fault, so it finds calls in flight without a high load in between.
+"""
+
+import asyncio
+import itertools
+import json
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from dataclasses import asdict, dataclass, field
+from functools import partial
+from typing import TextIO
+
+from call_checker import StockCall, check_call
+from stock_clients import StockClient
+
+from scenarios.upgrade.servers import until
+
+METHODS = ["signal", "update", "query"]
+SLOW_START_INTERVAL_SECONDS = 3
+SLOW_PAUSE_SECONDS = 7
+# For each client. Without a limit, an overloaded machine would never catch up after a fault.
+SLOW_WORKFLOWS_MAX = 10
+BUSY_PAUSE_SECONDS = 0.1
+# The Python SDK retries a call only in its first 10 s, and the server ends a long poll after 20 s.
+OLD_WAIT_SECONDS_MIN = 10.5
+OLD_WAIT_SECONDS_MAX = 18
+
+
+@dataclass
+class Workflow:
+    client: StockClient
+    namespace: str
+    id: str
+    calls: list[StockCall] = field(default_factory=list)
+
+    def has_old_wait(self) -> bool:
+        ages = (time.time() - call.sent for call in self.calls if call.method == "result" and call.ended is None)
+        return any(OLD_WAIT_SECONDS_MIN < age < OLD_WAIT_SECONDS_MAX for age in ages)
+
+
+@dataclass
+class Tally:
+    """The calls that ended in one round. The longest call excludes the waits for results."""
+
+    calls: int = 0
+    longest_call_seconds: float = 0
+    violations: list[str] = field(default_factory=list)
+
+
+class StockLoad:
+    def __init__(self, clients: list[StockClient], namespaces: list[str], record: TextIO) -> None:
+        self.clients = clients
+        self.namespaces = namespaces
+        self.record = record
+        self.workflows: list[Workflow] = []
+        self.tally = Tally()
+        self.is_stopping = False
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Runs slow workflows during the block, and then waits for their results."""
+        async with asyncio.TaskGroup() as tasks:
+            readers = [tasks.create_task(client.read_responses()) for client in self.clients]
+            # Calls would otherwise pile up while a client process starts.
+            for client in self.clients:
+                await self._run_slow_workflow(self._add_workflow(client, self.namespaces[0]), pause_seconds=0)
+            starter = tasks.create_task(self._start_slow_workflows())
+            yield
+            self.is_stopping = True
+            await starter
+            for reader in readers:
+                reader.cancel()
+
+    async def run_through(self, fault: Callable[[], Awaitable[None]], namespaces: list[str]) -> None:
+        """Runs `fault` while every client has an old wait and a busy workflow in one of `namespaces`."""
+        has_ended = asyncio.Event()
+        first = len(self.workflows)
+        busy = [self._add_workflow(client, namespaces[(first + n) % len(namespaces)]) for n, client in enumerate(self.clients)]
+
+        async def is_ready() -> bool:
+            waiting = {workflow.client for workflow in self.workflows if workflow.namespace in namespaces and workflow.has_old_wait()}
+            return waiting == set(self.clients)
+
+        async with asyncio.TaskGroup() as tasks:
+            await until("every client has an old wait", is_ready)
+            starts = [tasks.create_task(self._start(workflow, "charge:first")) for workflow in busy]
+            for workflow, start in zip(busy, starts):
+                if await start:
+                    tasks.create_task(self._finish(workflow, partial(self._call_busily, workflow, has_ended)))
+            await until("every client still has an old wait", is_ready)
+            # Without this pause, the fault would always precede the first call.
+            await asyncio.sleep(0.3)
+            await fault()
+            has_ended.set()
+
+    def take_tally(self) -> Tally:
+        tally = self.tally
+        self.tally = Tally()
+        return tally
+
+    def _add_workflow(self, client: StockClient, namespace: str) -> Workflow:
+        self.workflows.append(Workflow(client, namespace, f"{client.sdk}-{len(self.workflows)}"))
+        return self.workflows[-1]
+
+    async def _start_slow_workflows(self) -> None:
+        slots = asyncio.Semaphore(SLOW_WORKFLOWS_MAX * len(self.clients))
+        async with asyncio.TaskGroup() as tasks:
+            for namespace, client in itertools.cycle(itertools.product(self.namespaces, self.clients)):
+                await slots.acquire()
+                if self.is_stopping:
+                    break
+                task = tasks.create_task(self._run_slow_workflow(self._add_workflow(client, namespace), SLOW_PAUSE_SECONDS))
+                task.add_done_callback(lambda _: slots.release())
+                await asyncio.sleep(SLOW_START_INTERVAL_SECONDS / len(self.clients))
+
+    async def _run_slow_workflow(self, workflow: Workflow, pause_seconds: float) -> None:
+        if await self._start(workflow, "note:first"):
+            await self._finish(workflow, partial(self._call_slowly, workflow, pause_seconds))
+
+    async def _start(self, workflow: Workflow, operation: str) -> bool:
+        """Returns whether the start was acknowledged."""
+        return (await self._call(workflow, "start", operation)).error is None
+
+    async def _finish(self, workflow: Workflow, make_calls: Callable[[], Awaitable[None]]) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            result = tasks.create_task(self._call(workflow, "result"))
+            await make_calls()
+            if (await self._call(workflow, "signal", "close:")).error is not None:
+                # The round has failed already, and the result may never come.
+                result.cancel()
+
+    async def _call_slowly(self, workflow: Workflow, pause_seconds: float) -> None:
+        for method in METHODS:
+            await self._call_after(0 if self.is_stopping else pause_seconds, workflow, method)
+
+    async def _call_busily(self, workflow: Workflow, has_ended: asyncio.Event) -> None:
+        while not has_ended.is_set():
+            for method in METHODS:
+                await self._call_after(BUSY_PAUSE_SECONDS, workflow, method)
+
+    async def _call_after(self, seconds: float, workflow: Workflow, method: str) -> None:
+        await asyncio.sleep(seconds)
+        await self._call(workflow, method, f"note:{len(workflow.calls)}")
+
+    async def _call(self, workflow: Workflow, method: str, argument: str = "-") -> StockCall:
+        call = StockCall(method, argument, time.time())
+        workflow.calls.append(call)
+        await workflow.client.send(workflow.namespace, workflow.id, call)
+        print(json.dumps({"namespace": workflow.namespace, "workflow_id": workflow.id, **asdict(call)}), file=self.record, flush=True)
+        self.tally.calls += 1
+        self.tally.violations += [f"{workflow.namespace}/{workflow.id}: {violation}" for violation in check_call(call, workflow.calls)]
+        if method != "result":
+            self.tally.longest_call_seconds = max(self.tally.longest_call_seconds, time.time() - call.sent)
+        return call
