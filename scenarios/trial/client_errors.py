@@ -64,8 +64,10 @@ class Rounds:
             moves |= {namespace: target for namespace in self.load.namespaces[parity::2] if namespace not in active}
 
         async def move() -> None:
-            # Preflight can refuse a target that has only just returned.
-            await asyncio.gather(*(target.retry_cli(f"namespace switchover -n {name} --to {target.name} --wait 0s") for name, target in moves.items()))
+            # One at a time, because concurrent switchovers exceed their write pause on a small machine.
+            for name, target in moves.items():
+                # Preflight can refuse a target that has only just returned.
+                await target.retry_cli(f"namespace switchover -n {name} --to {target.name} --wait 0s")
             await asyncio.sleep(REACTION_SECONDS)
 
         await self.load.run_through(move, list(moves))
