@@ -74,7 +74,34 @@ async fn only_the_active_cluster_is_healthy_for_a_namespace() {
     east.fail_over_to("east").await;
     west.pull(&east).await;
     assert_eq!(statuses("?namespace=%6Frders").await, ["503", "200"]);
+    assert_eq!(
+        statuses("?namespace=orders&allow=standby").await,
+        ["200", "200"]
+    );
+    assert_eq!(
+        statuses("?namespace=orders&allow=all").await,
+        ["400", "400"]
+    );
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_standby_is_healthy_while_it_reaches_the_active_cluster() {
+    let (west, east) = pair(|config| config.metrics = Some(([127, 0, 0, 1], 0).into())).await;
+    let address = east.node.metrics_address().unwrap();
+    let wait_for = async |status: &str, body: &str| {
+        crate::cluster::until(body, async || {
+            let socket = TcpStream::connect(address).await.unwrap();
+            let response = get(socket, "/health/active?namespace=orders&allow=standby").await;
+            response.split(' ').nth(1) == Some(status) && response.trim_end().ends_with(body)
+        })
+        .await;
+    };
+    wait_for("200", "forwarding").await;
+    stop([west]).await;
+    wait_for("200", "standby").await;
+    wait_for("503", "no working active cluster").await;
+    stop([east]).await;
 }
 
 /// Accepts one request, verifies its signature, and returns its body.
