@@ -1,6 +1,6 @@
 //! The web console: server-rendered pages for replication and failover, on a frontend's HTTP port.
 //!
-//! Every page is built from RPCs that go through the HTTP gateway with the browser's credentials, so
+//! Every page is built from RPCs that go through the HTTP API with the browser's credentials, so
 //! the console has no rights of its own. Its only state is the series behind the plots, which page
 //! views and a background sampler feed.
 

@@ -41,7 +41,7 @@ async fn run(shared: Weak<Shared>) {
             return;
         };
         // Any other failure leaves a gap in the plots, and pages show its cause.
-        if shared.gateway.samples_for_console()
+        if shared.api.samples_for_console()
             && let Err(status) = sample(shared).await
             && status.code() == Code::PermissionDenied
         {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use cluster_http::Gateway;
+use cluster_http::HttpApi;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, Full, Limited};
@@ -56,15 +56,15 @@ const ASSETS: [(&str, &str, &str); 3] = [
     ),
 ];
 
-/// Serves the console, and passes every other request to the gateway. Cheap to clone.
+/// Serves the console, and passes every other request to the HTTP API. Cheap to clone.
 #[derive(Clone)]
 pub struct Console(Arc<Shared>);
 
 impl Console {
-    /// A console that makes its calls through `gateway`. Needs a Tokio runtime.
-    pub fn new(gateway: Gateway, options: ConsoleOptions) -> Self {
+    /// A console that makes its calls through `api`. Needs a Tokio runtime.
+    pub fn new(api: HttpApi, options: ConsoleOptions) -> Self {
         let shared = Arc::new(Shared {
-            gateway,
+            api,
             options,
             series: Default::default(),
         });
@@ -73,7 +73,7 @@ impl Console {
     }
 
     async fn respond(self, request: Request<Body>) -> Response<Body> {
-        if let Some(cause) = self.0.gateway.refusal(&request) {
+        if let Some(cause) = self.0.api.refusal(&request) {
             return plain(StatusCode::FORBIDDEN, cause);
         }
         let (parts, body) = request.into_parts();
@@ -133,7 +133,7 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         if !is_for_console(&request) {
-            return self.0.gateway.clone().call(request);
+            return self.0.api.clone().call(request);
         }
         let response = self.clone().respond(request.map(Body::new));
         Box::pin(async move { Ok(response.await) })
@@ -188,7 +188,7 @@ fn is_for_console<B>(request: &Request<B>) -> bool {
     }
 }
 
-/// Browsers omit `Sec-Fetch-Site` over plain HTTP, but always send `Origin` with a POST. The gateway
+/// Browsers omit `Sec-Fetch-Site` over plain HTTP, but always send `Origin` with a POST. The HTTP API
 /// has already compared that with the host.
 fn is_same_origin(parts: &Parts) -> bool {
     match parts.headers.get("sec-fetch-site") {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
 use cluster_authorization::{Caller, CallerSlot};
-use cluster_http::Gateway;
+use cluster_http::HttpApi;
 use cluster_runtime::Env;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header, request::Parts, uri::Authority};
 use proto_ids::Timestamp;
@@ -40,7 +40,7 @@ pub struct ConsoleOptions {
 
 /// The state of one frontend's console.
 pub(crate) struct Shared {
-    pub gateway: Gateway,
+    pub api: HttpApi,
     pub options: ConsoleOptions,
     pub series: Series,
 }
@@ -70,7 +70,7 @@ impl Visit {
             caller: CallerSlot::default(),
         };
         let token = visit.cookie();
-        // The gateway can be configured to forward every header, and the cookie is the console's alone.
+        // The HTTP API can be configured to forward every header, and the cookie is the console's alone.
         visit.parts.headers.remove(header::COOKIE);
         let token_header = visit.shared.options.token_header.as_deref();
         let has_header = token_header.is_some_and(|name| visit.parts.headers.contains_key(name));
@@ -233,7 +233,7 @@ impl Visit {
         let (message, extensions) = (request.to_wire(), self.parts.extensions.clone());
         let call = self
             .shared
-            .gateway
+            .api
             .call_encoded(R::PATH, &message, &headers, extensions);
         let timed = tokio::time::timeout(CALL_TIMEOUT, call).await;
         let (metadata, response) = timed.map_err(|_| {

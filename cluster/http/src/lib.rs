@@ -8,16 +8,16 @@
 mod api;
 mod body;
 mod compact;
-mod gateway;
 mod hosts;
 mod json;
 mod openapi;
 mod payload;
 mod request;
 mod route;
+mod service;
 
-pub use gateway::{BODY_BYTES_MAX, Gateway, http_status};
+pub use service::{BODY_BYTES_MAX, HttpApi, http_status};
 
 /// The settings of the HTTP port.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] =
-    &[&hosts::ALLOWED, &gateway::CONSOLE_SAMPLING];
+    &[&hosts::ALLOWED, &service::CONSOLE_SAMPLING];

@@ -9,7 +9,7 @@ use anyhow::Context;
 use cluster_authorization::Authorization;
 use cluster_console::{Console, ConsoleOptions};
 use cluster_frontend::Readiness;
-use cluster_http::Gateway;
+use cluster_http::HttpApi;
 use cluster_membership::Role;
 use cluster_rpc::{
     guard::{Callers, OtherClusters, Reach, guarded},
@@ -197,7 +197,7 @@ impl Listeners {
         if let Some(http) = self.http {
             let public = running.routes.get(&Role::Frontend);
             let routes = routes(Role::Frontend, public, &reflection, health, tasks);
-            let gateway = Gateway::new(
+            let api = HttpApi::new(
                 public_guarded(routes, http.callers),
                 http.settings,
                 http.listener.address().ip().is_loopback(),
@@ -206,7 +206,7 @@ impl Listeners {
             );
             let router = Routes::default().into_axum_router();
             let routes = router
-                .fallback_service(Console::new(gateway, http.console))
+                .fallback_service(Console::new(api, http.console))
                 .into();
             http.listener.serve(tasks, "frontend-http", routes);
         }

@@ -49,7 +49,7 @@ pub(crate) static CONSOLE_SAMPLING: cluster_runtime::Key<bool> = cluster_runtime
 
 /// The HTTP API over the services of a frontend. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Gateway {
+pub struct HttpApi {
     services: Routes,
     hosts: Hosts,
     forwarded: ForwardedHeaders,
@@ -63,7 +63,7 @@ struct Form {
     is_full: bool,
 }
 
-impl Gateway {
+impl HttpApi {
     /// Over these services, for callers of this machine alone when `is_local`. `headers` are passed on beside the usual ones;
     /// `version` is the server's own, for callers that tell none.
     pub fn new(
@@ -234,7 +234,7 @@ impl Gateway {
     }
 }
 
-impl<B> Service<http::Request<B>> for Gateway
+impl<B> Service<http::Request<B>> for HttpApi
 where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -361,7 +361,7 @@ mod tests {
     #[test]
     fn chosen_headers_go_on_and_a_caller_without_a_name_gets_one() {
         let more = ["X-Tenant".to_owned()];
-        let gateway = Gateway::new(Routes::default(), Settings::new(), true, &more, "1.2.3");
+        let api = HttpApi::new(Routes::default(), Settings::new(), true, &more, "1.2.3");
         let mut given = HeaderMap::new();
         for name in [
             "authorization",
@@ -372,13 +372,13 @@ mod tests {
         ] {
             given.insert(name, HeaderValue::from_static("given"));
         }
-        let passed = gateway.metadata(&given);
+        let passed = api.metadata(&given);
         for name in ["authorization", "authorization-extras", "x-tenant", "own"] {
             assert_eq!(passed[name], "given", "{name}");
         }
         assert!(!passed.contains_key("cookie"));
         assert_eq!(passed[CLIENT_NAME], "temporal-server-http");
         given.insert(CLIENT_NAME, HeaderValue::from_static("mine"));
-        assert_eq!(gateway.metadata(&given)[CLIENT_NAME], "mine");
+        assert_eq!(api.metadata(&given)[CLIENT_NAME], "mine");
     }
 }

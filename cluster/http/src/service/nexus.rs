@@ -12,7 +12,7 @@ use proto_messages::meridian::nexus::v1::NexusAnswer;
 use proto_rpcs::NEXUS_SERVICE;
 use tonic::Status;
 
-use super::{Gateway, whole};
+use super::{HttpApi, whole};
 
 /// By these a caller, or a cluster that passes a call on, keeps it from being passed on.
 const REDIRECTION: [&str; 3] = [
@@ -24,7 +24,7 @@ const REDIRECTION: [&str; 3] = [
 /// The most milliseconds that `grpc-timeout` has room for.
 const TIMEOUT_MS_MAX: u128 = 99_999_999;
 
-impl Gateway {
+impl HttpApi {
     pub(super) async fn answer_nexus<B>(
         &self,
         route: &Route,

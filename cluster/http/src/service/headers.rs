@@ -42,7 +42,7 @@ impl ForwardedHeaders {
     /// Returns the metadata key for a header, or `None` if the header is not forwarded.
     pub(super) fn key_for(&self, header: &HeaderName) -> Option<HeaderName> {
         let name = header.as_str();
-        // Keys with `grpc-` belong to the transport, which is the gateway itself.
+        // Keys with `grpc-` belong to the transport, which is this server itself.
         if let Some(key) = name.strip_prefix(METADATA_PREFIX) {
             return key.parse().ok().filter(|_| !key.starts_with("grpc-"));
         }
