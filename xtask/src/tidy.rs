@@ -17,6 +17,7 @@ const SIMULATED: &[&str] = &[
     "cluster/authorization",
     "cluster/core",
     "cluster/frontend",
+    "cluster/gateway",
     "cluster/history",
     "cluster/jobs",
     "cluster/matching",

@@ -8,6 +8,7 @@ use std::{
 use cluster_audit::{Action, Actor, Proof};
 use cluster_rpc::{
     Connection,
+    gateway::ROUTING_SERVICE,
     guard::{AUDIT_REPLICATION, AuthenticatedPeer, BETWEEN_CLUSTERS, is_failover_peer_call},
     status,
 };
@@ -236,6 +237,9 @@ impl Caller {
 
     /// Decides a call by its path, as far as that can be done without its message.
     pub(crate) async fn check_path(&self, service: &str, method: &str) -> Result<(), Status> {
+        if service == ROUTING_SERVICE {
+            return self.check_gateway(&READ_ONLY_ROW, method);
+        }
         let is_between = match service {
             EXTENSION => EXTENSION_BETWEEN_CLUSTERS.contains(&method),
             _ if (service, method) == AUDIT_REPLICATION => true,
@@ -272,6 +276,15 @@ impl Caller {
             true => Ok(()),
             false => Err(self.lacks(rpc, method, "")),
         }
+    }
+
+    /// No other role implies a gateway's, because a gateway can act as any of its clients.
+    pub(crate) fn check_gateway(&self, rpc: &Rpc, method: &str) -> Result<(), Status> {
+        if self.claims.is_gateway {
+            return Ok(());
+        }
+        let reason = "a gateway requires the permission temporal-system:gateway".to_owned();
+        Err(self.refusal(rpc, method, "", Reason::Permission, reason))
     }
 
     /// The refusal of a caller that lacks a permission.

@@ -12,6 +12,9 @@ const SYSTEM: &str = "temporal-system";
 /// The role of another cluster; what stands in the place of the namespace is its name.
 const REPLICATE: &str = "replicate";
 
+/// The role of a gateway, in [`SYSTEM`].
+const GATEWAY: &str = "gateway";
+
 /// Roles in one place, together: as in Temporal, a set that has a role entitles to whatever lower ones do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Role(u8);
@@ -90,6 +93,8 @@ pub struct Claims {
     pub namespaces: HashMap<String, Role>,
     /// The cluster that it is, by the permission `CLUSTER:replicate`.
     pub cluster: Option<String>,
+    /// Whether it may read the routes, and pass on the certificates of its clients.
+    pub is_gateway: bool,
     /// All that its token says, as JSON; empty without one.
     pub told: String,
 }
@@ -111,6 +116,10 @@ impl Claims {
             };
             if let Some((cluster, REPLICATE)) = parts {
                 self.cluster = Some(cluster.to_owned());
+                continue;
+            }
+            if parts == Some((SYSTEM, GATEWAY)) {
+                self.is_gateway = true;
                 continue;
             }
             let Some((namespace, role)) = parts.and_then(|(n, r)| Some((n, Role::named(r)?)))

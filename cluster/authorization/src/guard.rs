@@ -9,7 +9,9 @@ use std::{
 };
 
 use cluster_audit::Proof;
-use cluster_rpc::{Connection, guard::AuthenticatedPeer, origin::ProvenName};
+use cluster_rpc::{
+    Connection, gateway::ThroughGateway, guard::AuthenticatedPeer, origin::ProvenName,
+};
 use http::request::Parts;
 use hyper::body::Body as HttpBody;
 use tonic::{Status, body::Body, service::Routes};
@@ -53,6 +55,7 @@ impl Authorization {
         }
         let path = path.to_owned();
         let (service, method) = path.split_once('/').unwrap_or_default();
+        self.replace_gateway(parts, service, method)?;
         let mut caller = self.identify(parts, service, method).await?;
         // A cluster's certificate says who it is, whatever token it shows.
         if let (Some(cluster), false) = (&caller.claims.cluster, caller.is_cluster) {
@@ -74,12 +77,35 @@ impl Authorization {
         Ok(())
     }
 
-    /// Who calls: by its token, or by its certificate when it shows none.
-    async fn identify(&self, parts: &Parts, service: &str, method: &str) -> Result<Caller, Status> {
+    /// Replaces a trusted gateway's certificate with its client's. The gateway's own permissions
+    /// therefore never apply to a client's call.
+    fn replace_gateway(
+        &self,
+        parts: &mut Parts,
+        service: &str,
+        method: &str,
+    ) -> Result<(), Status> {
+        let Some(through) = parts.extensions.get::<ThroughGateway>() else {
+            return Ok(());
+        };
+        let gateway = self.by_certificate(parts);
+        if gateway.peer.is_none() {
+            // This port knows its callers only by their tokens.
+            return Ok(());
+        }
+        gateway.check_gateway(row(service, method), method)?;
+        match through.client(&parts.extensions)? {
+            Some(client) => parts.extensions.insert(client),
+            None => parts.extensions.remove(),
+        };
+        Ok(())
+    }
+
+    fn by_certificate(&self, parts: &Parts) -> Caller {
         let peer = parts.extensions.get::<AuthenticatedPeer>();
         let is_cluster = peer.is_some_and(|peer| (self.0.is_cluster)(peer));
         let claims = peer.map(|peer| self.claims_of(peer, is_cluster));
-        let caller = Caller {
+        Caller {
             claims: Arc::new(claims.unwrap_or_default()),
             proof: match peer {
                 Some(_) => Proof::Certificate,
@@ -91,7 +117,12 @@ impl Authorization {
             watch: self.0.watch.clone(),
             authorization: self.clone(),
             external: self.0.external.clone(),
-        };
+        }
+    }
+
+    /// Who calls: by its token, or by its certificate when it shows none.
+    async fn identify(&self, parts: &Parts, service: &str, method: &str) -> Result<Caller, Status> {
+        let caller = self.by_certificate(parts);
         let Some(header) = parts.headers.get(&self.0.options.header) else {
             return Ok(caller);
         };

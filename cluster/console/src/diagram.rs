@@ -82,6 +82,12 @@ fn hosts(report: &ClusterStatus) -> Markup {
                 @for host in &report.hosts { p { (host.address) small { (host.services.join(", ")) } } }
             }
         }
+        @if !report.gateways.is_empty() {
+            details.message.hosts {
+                summary { (format::counted(report.gateways.len(), "gateway")) }
+                @for name in &report.gateways { p { (name) } }
+            }
+        }
     }
 }
 

@@ -44,6 +44,7 @@ pub trait FailoverHooks: Send + Sync {
 pub(crate) fn polled_queue(
     request: &dyn Any,
     namespace: &Namespace,
+    gateway: Option<&str>,
     name_bytes_max: usize,
 ) -> Option<TaskQueueFacts> {
     let (kind, queue, deployment) =
@@ -87,5 +88,6 @@ pub(crate) fn polled_queue(
             namespace_id: namespace.id.to_string(),
             deployment_name: deployment.deployment_name,
             build_id: deployment.build_id,
+            gateway: gateway.unwrap_or_default().to_owned(),
         })
 }

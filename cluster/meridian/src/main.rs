@@ -40,6 +40,13 @@ enum Command {
     ///
     /// It keeps its state in one SQLite file. For a replicated witness, use etcd.
     Witness(cluster_server::WitnessArgs),
+    /// Run a gateway, which gives clients and workers one address that follows failovers.
+    ///
+    /// It sends each call to the cluster that is active for its namespace, and holds calls during a
+    /// failover. It stores nothing. Run two or more beside the workers. See docs/guides/gateway.md.
+    ///
+    /// Example: `meridian gateway --cluster west:7233 --cluster east:7233`
+    Gateway(Box<cluster_server::GatewayArgs>),
     /// Set up, upgrade and maintain a cluster's database.
     #[command(arg_required_else_help = true)]
     Schema {
@@ -219,6 +226,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             None => cluster_server::server(args, env()).await,
         },
         Command::Witness(args) => cluster_server::witness(args, env()).await,
+        Command::Gateway(args) => cluster_server::gateway(*args, env()).await,
         Command::Schema { command, output } => cluster_server::schema_with(command, output).await,
         Command::Backup { args, output } => cluster_server::backup_with(args, output).await,
         Command::Drill(args) => scenarios::run(args).await,

@@ -14,7 +14,7 @@ pub fn timeout_of(metadata: &MetadataMap) -> Option<Duration> {
 }
 
 /// The same of a call's raw headers.
-pub(crate) fn timeout_in(headers: &http::HeaderMap) -> Option<Duration> {
+pub fn timeout_in(headers: &http::HeaderMap) -> Option<Duration> {
     read(headers.get(GRPC_TIMEOUT)?.to_str().ok()?)
 }
 

@@ -32,7 +32,10 @@ use rustls_pki_types::CertificateDer;
 use tonic::{Code, Status, body::Body, service::Routes};
 use tower::{Layer, Service};
 
-use crate::serve::{Connection, ShownCertificates};
+use crate::{
+    gateway::ThroughGateway,
+    serve::{Connection, ShownCertificates},
+};
 
 /// How the paths begin that are for peers and operators.
 const GUARDED: [&str; 6] = [
@@ -178,6 +181,12 @@ impl OtherClusters {
     }
 }
 
+/// Whether a call is served only on ports whose callers are [`Callers::Known`].
+pub fn is_guarded(path: &str) -> bool {
+    let path = path.trim_start_matches('/');
+    GUARDED.iter().any(|prefix| path.starts_with(prefix))
+}
+
 /// The refusal of a call that no other cluster may make.
 pub fn not_for_clusters(path: &str) -> Status {
     Status::permission_denied(format!(
@@ -188,8 +197,7 @@ pub fn not_for_clusters(path: &str) -> Status {
 
 impl GuardLayer {
     fn check(&self, peer: Option<&AuthenticatedPeer>, path: &str) -> Result<(), Status> {
-        let is_guarded = |prefix: &&str| path.trim_start_matches('/').starts_with(prefix);
-        if self.callers == Callers::Anybody && GUARDED.iter().any(is_guarded) {
+        if self.callers == Callers::Anybody && is_guarded(path) {
             return Err(Status::permission_denied(
                 "the admin, replication and audit services and changes to the cluster list are disabled on \
                  this port, because it is reachable from other machines and does not authenticate callers. \
@@ -253,13 +261,17 @@ impl AuthenticatedPeer {
         })
     }
 
+    pub(crate) fn client(holder: Arc<Peer>) -> Self {
+        Self {
+            holder,
+            may_be_cluster: false,
+        }
+    }
+
     /// The same holder as a mere client, whichever cluster its certificate names.
     #[must_use]
     pub fn as_client(&self) -> Self {
-        Self {
-            may_be_cluster: false,
-            ..self.clone()
-        }
+        Self::client(self.holder.clone())
     }
 
     /// Whether the certificate names the cluster among its DNS names, and may do so.
@@ -392,7 +404,13 @@ where
         if let Some(peer) = &peer {
             request.extensions_mut().insert(peer.clone());
         }
-        let allowed = self.layer.check(peer.as_ref(), uri.path());
+        let mut allowed = self.layer.check(peer.as_ref(), uri.path());
+        if let Some(gateway) = ThroughGateway::take(request.headers_mut()) {
+            if self.layer.reach != Reach::Authorized {
+                allowed = allowed.and_then(|()| gateway.require_client(request.extensions()));
+            }
+            request.extensions_mut().insert(gateway);
+        }
         let answer = match allowed {
             Ok(()) => self
                 .inner

@@ -8,6 +8,7 @@ pub mod callback_address;
 pub mod channel;
 mod credentials;
 pub mod deadline;
+pub mod gateway;
 pub mod guard;
 pub mod history;
 mod links;

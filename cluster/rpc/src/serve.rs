@@ -13,6 +13,8 @@ use prometheus::{IntCounterVec, IntGauge};
 use rustls_pki_types::CertificateDer;
 use tonic::{Request, Status, service::Routes};
 
+use crate::gateway::ChainCache;
+
 mod body;
 mod connection;
 mod edge;
@@ -54,8 +56,9 @@ pub(crate) struct Stopping(pub(crate) CancellationToken);
 /// them among its extensions.
 #[derive(Clone, Debug)]
 pub(crate) struct ShownCertificates {
-    chain: Arc<[CertificateDer<'static>]>,
-    issuers: certs::Issuers,
+    pub(crate) chain: Arc<[CertificateDer<'static>]>,
+    pub(crate) issuers: certs::Issuers,
+    pub(crate) cache: Arc<ChainCache>,
 }
 
 impl ShownCertificates {

@@ -5,6 +5,7 @@
 //! are made known to each other over their own APIs, as an operator would.
 
 mod durability;
+mod gateway;
 mod join;
 mod processes;
 mod welcome;
@@ -22,7 +23,7 @@ use anyhow::Context;
 use clap::Args;
 use cluster_membership::Role;
 use cluster_runtime::{
-    Env,
+    Env, Tasks,
     telemetry::{LogFormat, init_logs},
 };
 use futures::future::LocalBoxFuture;
@@ -41,7 +42,8 @@ pub struct UpArgs {
     /// Directory for databases and certificates.
     #[arg(long, default_value = "data")]
     pub data: PathBuf,
-    /// Frontend port of the first cluster. Each further cluster's port is 100 higher.
+    /// Frontend port of the first cluster. Each further cluster's port is 100 higher, and the
+    /// gateway's is 7 higher.
     #[arg(long, default_value_t = 7233)]
     pub port_base: u16,
     /// IP address that the frontends listen on. A non-loopback address exposes them to other
@@ -144,20 +146,23 @@ async fn run_up(mut options: UpOptions, env: Env) -> anyhow::Result<ExitCode> {
         false => None,
     };
     if args.processes {
-        return processes::up(&options, &configs).await;
+        return processes::up(&options, &configs, &env).await;
     }
     let mut nodes = Vec::new();
     for config in configs.clone() {
         nodes.push(start(&options, config, env.clone()).await?);
     }
     let joined = join::join(&options, &configs).await?;
+    let gateway_tasks = Tasks::new("gateway");
+    let gateway = gateway::start(args, &env, &gateway_tasks).await;
     let mut stop_signal = StopSignal::catch()?;
-    println!("{}", welcome::welcome(args, &configs, &joined));
+    println!("{}", welcome::welcome(args, &configs, &joined, gateway));
     let broken = tokio::select! {
         biased;
         () = stop_signal.came() => None,
         failure = any_failed(&nodes) => Some(failure),
     };
+    gateway_tasks.kill().await;
     stop(nodes, broken).await
 }
 

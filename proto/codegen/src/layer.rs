@@ -8,7 +8,7 @@ pub enum Layer {
     Base,
     /// `proto-replication`: the admin service and the messages between clusters.
     Replication,
-    /// `proto-failover`: preflight, operations, plans and the ledger.
+    /// `proto-failover`: preflight, operations, plans, the ledger, and the routes of gateways.
     Failover,
 }
 
@@ -50,7 +50,7 @@ impl Layer {
                 "temporal/server/api/adminservice/",
                 "temporal/server/api/replication/",
             ],
-            Self::Failover => &["meridian/failover/"],
+            Self::Failover => &["meridian/failover/", "meridian/gateway/"],
         }
     }
 

@@ -1,7 +1,7 @@
 //! How RPCs of a kind are treated. A row names its kind; an RPC that fits none gets a kind of its own here.
 
 use crate::{
-    Access, Fence, Forwarded, LongPoll, Priority, QuotaClass, Rpc, Scope,
+    Access, Fence, Forwarded, LongPoll, Priority, QuotaClass, Repeat, Rpc, Scope,
     Server::{Custom, DeadLetters, Here, Namespace, Shard, Workflow},
     Token,
 };
@@ -54,6 +54,22 @@ impl Rpc {
         }
     }
 
+    /// Marks a write whose second arrival has no further effect.
+    pub(crate) const fn repeatable(self) -> Self {
+        Self {
+            repeat: Repeat::Always,
+            ..self
+        }
+    }
+
+    /// Marks a write that is deduplicated by its `request_id`, also in the other clusters.
+    pub(crate) const fn deduplicated(self) -> Self {
+        Self {
+            repeat: Repeat::WithIds(&["request_id"]),
+            ..self
+        }
+    }
+
     /// Has the audit log tell of it.
     pub(crate) const fn audited(self) -> Self {
         Self {
@@ -75,6 +91,7 @@ pub(crate) const READ: Rpc = Rpc {
     long_poll: LongPoll::No,
     waits_for_handover: true,
     fence: Fence::Rejections,
+    repeat: Repeat::Always,
     is_best_effort: false,
     token: Token::Task,
     scope: Scope::Namespace,
@@ -128,6 +145,7 @@ pub(crate) const READ_LOW: Rpc = Rpc {
 
 /// Changes something in a namespace.
 pub(crate) const WRITE: Rpc = Rpc {
+    repeat: Repeat::Never,
     fence: Fence::Always,
     priority: Priority::Event,
     access: Access::Write,
@@ -148,6 +166,7 @@ pub(crate) const ACT: Rpc = Rpc {
 
 /// Acts on a workflow, and waits for a worker.
 pub(crate) const UPDATE: Rpc = Rpc {
+    repeat: Repeat::WithIds(&["request.meta.update_id"]),
     quota: QuotaClass::Long,
     ..WRITE
 };
@@ -160,6 +179,10 @@ pub(crate) const START: Rpc = Rpc {
 
 /// Makes a new execution, acts on it, and waits for a worker.
 pub(crate) const START_AND_UPDATE: Rpc = Rpc {
+    repeat: Repeat::WithIds(&[
+        "operations.start_workflow.request_id",
+        "operations.update_workflow.request.meta.update_id",
+    ]),
     forwarded: Forwarded::All,
     quota: QuotaClass::Long,
     ..START
@@ -167,6 +190,7 @@ pub(crate) const START_AND_UPDATE: Rpc = Rpc {
 
 /// Waits for a task, as a worker.
 pub(crate) const POLL: Rpc = Rpc {
+    repeat: Repeat::Always,
     fence: Fence::Rejections,
     quota: QuotaClass::Long,
     priority: Priority::Poll,
@@ -209,6 +233,7 @@ pub(crate) const COMPLETE_OPERATION: Rpc = Rpc {
 
 /// Tells that a worker stops: where its polls wait, and its shutdown must not fail.
 pub(crate) const BEST_EFFORT: Rpc = Rpc {
+    repeat: Repeat::Always,
     fence: Fence::Rejections,
     waits_for_handover: false,
     is_best_effort: true,
@@ -233,6 +258,7 @@ pub(crate) const RECORD: Rpc = Rpc {
 
 /// Changes a namespace's own record.
 pub(crate) const CHANGE_RECORD: Rpc = Rpc {
+    repeat: Repeat::Never,
     access: Access::Admin,
     is_audited: true,
     quota: QuotaClass::NamespaceChange,
@@ -241,6 +267,7 @@ pub(crate) const CHANGE_RECORD: Rpc = Rpc {
 
 /// Administers the cluster.
 pub(crate) const ADMIN: Rpc = Rpc {
+    repeat: Repeat::Never,
     access: Access::Admin,
     ..SYSTEM
 };

@@ -79,6 +79,8 @@ pub struct Rpc {
     pub waits_for_handover: bool,
     /// Which of its responses a synchronous namespace checks with the standby.
     pub fence: Fence,
+    /// Whether a gateway may send it again when its outcome is unknown.
+    pub repeat: Repeat,
     /// Whether an error is answered as success.
     pub is_best_effort: bool,
     /// The kind of token in its `task_token`, if it has one.
@@ -178,6 +180,18 @@ pub enum Fence {
     /// Only rejections. A success always follows a confirmed write of this request, concerns only
     /// the caller's connection to this cluster, or is a read that may be outdated.
     Rejections,
+}
+
+/// Whether a call may be sent again, to any cluster, although it may already have taken effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repeat {
+    /// No. Every kind that writes inherits this.
+    Never,
+    /// Yes: it reads, polls, or has a token that is valid for one attempt of one task.
+    Always,
+    /// Only if the request has all these fields, by which every replica recognizes a duplicate.
+    /// Dots separate the names of nested fields.
+    WithIds(&'static [&'static str]),
 }
 
 /// The kind of token in a request's `task_token`.

@@ -9,6 +9,7 @@
 //! - A job advances synchronous namespaces to their guarantee, which preflight reports.
 //! - Another job fails such namespaces over automatically, with a witness.
 //! - [`watermark`] stores how far a standby is, for the time when the active cluster is down.
+//! - [`Routing`] reports to gateways where each namespace is active.
 //! - [`webhook`] announces failovers.
 //!
 //! The crate reaches shards only through [`cluster_rpc::ReplicationClient`].
@@ -32,6 +33,7 @@ mod preflight;
 mod readiness;
 mod records;
 mod retention;
+mod routing;
 mod service;
 mod settings;
 mod status;
@@ -49,5 +51,6 @@ pub use plan::store::PlanStore;
 pub use preflight::{
     finding::Finding, polled_queues::PolledQueues, worker_versions::worker_versions_check,
 };
+pub use routing::Routing;
 pub use service::Failovers;
 pub use settings::SETTINGS;

@@ -207,6 +207,7 @@ impl Surveyed {
         match facts {
             Ok(Some(facts)) => {
                 status.serving.clone_from(&facts.serving);
+                status.gateways.clone_from(&facts.gateways);
                 status.certificates.clone_from(&facts.certificates);
             }
             Ok(None) => status.error = format!("{} has none of the namespaces yet", self.name),

@@ -102,6 +102,10 @@ fn with_own_observations(
     mut clusters: Vec<ClusterStatus>,
 ) -> Vec<ClusterStatus> {
     let here = deps.cluster().clusters.current_name();
+    let surveyed = clusters
+        .iter()
+        .find(|cluster| cluster.name == here.as_str());
+    let gateways = surveyed.map(|own| own.gateways.clone()).unwrap_or_default();
     clusters.retain(|cluster| cluster.name != here.as_str());
     for peer in clusters.iter_mut().filter(|peer| peer.serving.is_none()) {
         // An earlier report can explain the silence, but cannot show that the peer still serves.
@@ -117,6 +121,7 @@ fn with_own_observations(
         serving: Some(deps.probe.report()),
         hosts: survey::hosts(&deps.membership),
         certificates: (deps.certificates)(),
+        gateways,
     };
     clusters.insert(0, own);
     clusters

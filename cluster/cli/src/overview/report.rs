@@ -30,6 +30,7 @@ pub(super) struct Cluster {
     pub state: String,
     pub error: Option<String>,
     pub hosts: Vec<Host>,
+    pub gateways: Vec<String>,
     certificates: Vec<Certificate>,
 }
 
@@ -127,6 +128,7 @@ impl From<wire::ClusterStatus> for Cluster {
             },
             error: sentence(&cluster.error),
             hosts: hosts.collect(),
+            gateways: cluster.gateways,
             certificates: certificates.collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! The text form of `meridian status`. Its length does not grow with the number of namespaces or hosts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster_runtime::terminal::counted;
 use proto_failover::meridian::failover::v1::ReadinessState;
@@ -133,7 +133,33 @@ fn site_table(report: &Report) -> Vec<String> {
         };
         vec!["the witness".to_owned(), state.to_owned(), detail.clone()]
     });
-    output::table(&["site", "state", "hosts"], clusters.chain(witness))
+    output::table(
+        &["site", "state", "hosts"],
+        clusters
+            .chain(witness)
+            .chain(gateway_rows(&report.clusters)),
+    )
+}
+
+/// Gateways that reach the same clusters share a row.
+fn gateway_rows(clusters: &[Cluster]) -> Vec<Vec<String>> {
+    let mut by_clusters = BTreeMap::<_, Vec<_>>::new();
+    for name in BTreeSet::from_iter(clusters.iter().flat_map(|cluster| &cluster.gateways)) {
+        let reached = clusters
+            .iter()
+            .filter(|cluster| cluster.gateways.contains(name));
+        let reached = Vec::from_iter(reached.map(|cluster| cluster.name.as_str()));
+        by_clusters.entry(reached).or_default().push(name.as_str());
+    }
+    let rows = by_clusters.into_iter().map(|(reached, names)| {
+        let state = if reached.len() == clusters.len() {
+            "connected".to_owned()
+        } else {
+            format!("only to {}", reached.join(", "))
+        };
+        vec![counted(names.len(), "gateway"), state, abbreviate(&names)]
+    });
+    rows.collect()
 }
 
 fn hosts(cluster: &Cluster) -> String {

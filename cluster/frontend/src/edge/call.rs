@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_authorization::Caller;
-use cluster_rpc::{Connection, Gated, deadline, guard::AuthenticatedPeer};
+use cluster_rpc::{Connection, Gated, deadline, gateway::ThroughGateway, guard::AuthenticatedPeer};
 use namespaces::Namespace;
 use tokio::time::Instant;
 use tonic::{Extensions, Request, metadata::MetadataMap};
@@ -36,6 +36,8 @@ pub(super) struct IncomingCall {
     pub(super) caller: Option<Caller>,
     /// The caller, when a certificate proved its identity.
     pub(super) peer: Option<AuthenticatedPeer>,
+    /// Set if a gateway makes the call for a client.
+    pub(super) gateway: Option<ThroughGateway>,
     /// The connection that the call arrived on, unless it came from this process.
     pub(super) connection: Option<Arc<Connection>>,
 }
@@ -49,6 +51,7 @@ impl IncomingCall {
             is_gated: extensions.get::<Gated>().is_some(),
             caller: extensions.get().cloned(),
             peer: extensions.get().cloned(),
+            gateway: extensions.get().cloned(),
             connection: extensions.get().cloned(),
         }
     }

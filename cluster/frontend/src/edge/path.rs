@@ -197,7 +197,8 @@ impl Host {
             return None;
         }
         let name_bytes_max = self.limits(namespace.name.as_str()).get(&limits::ID_LENGTH);
-        let queue = polled_queue(rpc.message(), namespace, name_bytes_max)?;
+        let gateway = incoming.gateway.as_ref().and_then(|gateway| gateway.name());
+        let queue = polled_queue(rpc.message(), namespace, gateway, name_bytes_max)?;
         self.failover_hooks.poll_started(queue)
     }
 

@@ -17,7 +17,7 @@ use crate::{
 const INTRODUCTION: &str = "# Metrics
 
 Each process serves Prometheus metrics at `/metrics` on `global.metrics.prometheus.listenAddress`, or on the port of
-`meridian up --metrics-port`. Every metric also has the label `cluster`. A metric with other labels appears after its
+`meridian up --metrics-port`. Every metric of a server also has the label `cluster`. A metric with other labels appears after its
 first value is recorded. Durations are in seconds, and `process_*` metrics exist on Linux only.
 
 Metrics that measure the same as in Temporal have Temporal's name; the others start with `meridian_`.

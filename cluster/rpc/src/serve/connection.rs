@@ -81,6 +81,7 @@ impl Served {
                 let shown = shown.map(|chain| ShownCertificates {
                     chain: chain.into(),
                     issuers,
+                    cache: Arc::default(),
                 });
                 self.calls(Box::new(secured), peer, shown, &options).await
             }

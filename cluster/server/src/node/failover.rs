@@ -8,17 +8,20 @@ use cluster_frontend::FailoverHooks;
 use cluster_jobs::Jobs;
 use cluster_membership::{Membership, Role};
 use cluster_probe::Probe;
-use cluster_rpc::{ReplicationClient, tuned};
+use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, ReplicationClient, tuned};
 use cluster_runtime::Tasks;
 use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::TaskQueueFacts;
-use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverServiceServer;
+use proto_failover_service::meridian::{
+    failover::v1::failover_service_server::FailoverServiceServer,
+    gateway::v1::routing_service_server::RoutingServiceServer,
+};
 use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceResponse;
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer;
 use replication_failover::{
     ArchivalFailures, CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers,
-    LocalCluster, Monitor, OperationLog, PlanStore, PolledQueues,
+    LocalCluster, Monitor, OperationLog, PlanStore, PolledQueues, Routing,
     watermark::{WatermarkPoller, WatermarkStore},
     webhook::Webhook,
     worker_versions_check,
@@ -141,6 +144,20 @@ impl FailoverState {
         mount.add_service(ByMethod::new(|limit| {
             tuned!(FailoverServiceServer::from_arc(service.clone()), limit)
         }));
+        self.mount_routing(context, mount, tasks);
+    }
+
+    fn mount_routing(&self, context: &NodeContext, mount: &mut RoutesBuilder, tasks: &Tasks) {
+        let routing = Arc::new(Routing {
+            cluster: context.clusters.current_name(),
+            registry: context.registry.clone(),
+            polled: self.polled_queues.clone(),
+            stopping: tasks.stopping(),
+        });
+        mount.add_service(tuned!(
+            RoutingServiceServer::from_arc(routing),
+            PUBLIC_MESSAGE_BYTES_MAX
+        ));
     }
 
     fn local_cluster(&self, context: &NodeContext, shards: &ReplicationClient) -> LocalCluster {

@@ -11,9 +11,10 @@ use std::{
 
 use anyhow::Context;
 use cluster_runtime::network::{Network, SystemNetwork};
+use cluster_runtime::{Env, Tasks};
 use tokio::sync::oneshot;
 
-use super::{UpOptions, join, welcome};
+use super::{UpOptions, gateway, join, welcome};
 use crate::{commands::StopSignal, config::NodeConfig};
 
 /// How long a cluster may take to serve.
@@ -33,7 +34,11 @@ struct Process {
 }
 
 /// Starts them and runs until Ctrl-C.
-pub(super) async fn up(args: &UpOptions, configs: &[NodeConfig]) -> anyhow::Result<ExitCode> {
+pub(super) async fn up(
+    args: &UpOptions,
+    configs: &[NodeConfig],
+    env: &Env,
+) -> anyhow::Result<ExitCode> {
     let mut processes = Vec::new();
     for config in configs {
         processes.push(Process::start(args, &config.cluster.name)?);
@@ -42,9 +47,14 @@ pub(super) async fn up(args: &UpOptions, configs: &[NodeConfig]) -> anyhow::Resu
         process.serves(config).await?;
     }
     let joined = join::join(args, configs).await?;
+    let gateway_tasks = Tasks::new("gateway");
+    let gateway = gateway::start(&args.world, env, &gateway_tasks).await;
     let mut stop_signal = StopSignal::catch()?;
     println!("{}", ids(args, &processes));
-    println!("{}", welcome::welcome(&args.world, configs, &joined));
+    println!(
+        "{}",
+        welcome::welcome(&args.world, configs, &joined, gateway)
+    );
     tokio::select! {
         biased;
         () = stop_signal.came() => {}
@@ -52,6 +62,7 @@ pub(super) async fn up(args: &UpOptions, configs: &[NodeConfig]) -> anyhow::Resu
             anyhow::bail!("all cluster processes have exited");
         }
     }
+    gateway_tasks.kill().await;
     stop(processes).await
 }
 

@@ -1,16 +1,22 @@
 //! The text that `up` prints once it serves.
 
+use cluster_gateway::Gateway;
 use cluster_membership::Role;
 use cluster_runtime::terminal::shell_word;
 
-use super::{DEFAULT_NAMESPACE, UpArgs, join::Joined};
+use super::{DEFAULT_NAMESPACE, UpArgs, join::Joined, world::reached};
 use crate::config::NodeConfig;
 
 /// Image of Temporal's Web UI, and where its container serves.
 const WEB_UI: (&str, &str) = ("temporalio/ui", "http://127.0.0.1:8080");
 
 /// The table, how to connect, and what to try.
-pub(super) fn welcome(args: &UpArgs, configs: &[NodeConfig], clusters: &[Joined]) -> String {
+pub(super) fn welcome(
+    args: &UpArgs,
+    configs: &[NodeConfig],
+    clusters: &[Joined],
+    gateway: Option<Gateway>,
+) -> String {
     let mut lines = vec![format!(
         "{:<9} {:<17} {:<12} HEALTH",
         "CLUSTER",
@@ -40,6 +46,12 @@ Go           client.Dial(client.Options{{HostPort: \"{first}\"}})
 TypeScript   await Connection.connect({{ address: '{first}' }})
 Web UI       docker run --rm --network host -e TEMPORAL_ADDRESS={first} {image}   then {page}"
     ));
+    lines.extend(gateway.map(|gateway| {
+        format!(
+            "Gateway      {} follows the active cluster; connect there to outlast a failover",
+            reached(gateway.address)
+        )
+    }));
     lines.extend(consoles(args, configs));
     if args.demo {
         lines.push(format!(

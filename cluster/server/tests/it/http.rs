@@ -16,7 +16,21 @@ use crate::{
 
 /// The status and the body of a call.
 async fn call(cluster: &Cluster, first_line: &str, headers: &str, body: &str) -> (u16, String) {
-    let at = cluster.node.http_address().unwrap();
+    call_at(
+        cluster.node.http_address().unwrap(),
+        first_line,
+        headers,
+        body,
+    )
+    .await
+}
+
+pub async fn call_at(
+    at: std::net::SocketAddr,
+    first_line: &str,
+    headers: &str,
+    body: &str,
+) -> (u16, String) {
     let mut socket = env().network.connect(&at.to_string()).await.unwrap();
     let request = format!(
         "{first_line} HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\nContent-Length: {}\r\n{headers}\r\n{body}",

@@ -18,6 +18,7 @@ mod extreme_input;
 mod failing_over;
 mod failover_access;
 mod failovers;
+mod gateway;
 mod history_hosts;
 mod hostile_peer;
 mod http;

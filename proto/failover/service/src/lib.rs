@@ -1,4 +1,4 @@
-//! The gRPC trait, server and client of `FailoverService`.
+//! The gRPC traits, servers and clients of `FailoverService` and `RoutingService`.
 #![allow(clippy::all, missing_docs)]
 
 proto_services::include_services!();

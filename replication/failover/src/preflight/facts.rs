@@ -95,7 +95,9 @@ pub(crate) async fn collect(
         tracing::debug!(%error, "cannot read the replication watermarks");
         BTreeMap::new()
     });
-    let queues = by_namespace(or_note(&mut common, WORKERS, queues));
+    let polled = or_note(&mut common, WORKERS, queues);
+    common.gateways = polled.gateways;
+    let queues = by_namespace(polled.task_queues);
     let replication = or_note(&mut common, REPLICATION_DLQ, replication.map(Some));
     let streams = or_note(&mut common, REVERSE_STREAMS, streams);
     common.task_dead_letters = or_note(&mut common, TASK_DLQ, tasks);

@@ -1,9 +1,9 @@
-//! The task queues that workers poll through this cluster.
+//! The task queues that workers poll through this cluster, and the gateways that poll its routes.
 //!
 //! Matching does not know them on a standby, whose frontends forward the polls. So each frontend
 //! tracks its own polls, and stores the list for the cluster's other frontends.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, hash::Hash, sync::Arc, time::Duration};
 
 use cluster_jobs::{Job, Jobs, Next, Run};
 use cluster_membership::{Membership, Role};
@@ -22,17 +22,21 @@ const IDLE_MAX: Duration = Duration::from_secs(15);
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(5);
 /// The age from which a host's record is ignored.
 const RECORD_AGE_MAX: Duration = Duration::from_secs(30);
-const QUEUES_MAX: usize = 10_000;
+const KEYS_MAX: usize = 10_000;
 const HOSTS_MAX: usize = 1_000;
 
 /// Tracks the polls of one frontend. Cheap to clone.
 #[derive(Clone)]
 pub struct PolledQueues {
-    queues: Arc<Mutex<HashMap<TaskQueueFacts, Polls>>>,
+    queues: Arc<RecentPolls<TaskQueueFacts>>,
+    gateways: Arc<RecentPolls<String>>,
     records: Records<PolledTaskQueues>,
     membership: Membership,
     clock: SharedClock,
 }
+
+#[derive(Default)]
+struct RecentPolls<K>(Mutex<HashMap<K, Polls>>);
 
 struct Polls {
     /// Each open poll holds a clone.
@@ -55,6 +59,7 @@ impl PolledQueues {
     ) -> Self {
         let queues = Self {
             queues: Arc::default(),
+            gateways: Arc::default(),
             records: Records::new(store, "polled-task-queues"),
             membership,
             clock,
@@ -69,46 +74,41 @@ impl PolledQueues {
 
     /// Registers a poll, which is open until the result is dropped.
     pub fn poll_started(&self, queue: TaskQueueFacts) -> Option<Arc<()>> {
-        let (mut queues, now) = (self.queues.lock(), Instant::now());
-        if QUEUES_MAX <= queues.len() && !queues.contains_key(&queue) {
-            return None;
-        }
-        let polls = queues.entry(queue).or_insert_with(|| Polls {
-            open: Arc::default(),
-            last_seen: now,
-        });
-        polls.last_seen = now;
-        Some(polls.open.clone())
+        self.queues.start(queue)
+    }
+
+    /// Like [`Self::poll_started`], for a gateway's poll of the routes.
+    pub(crate) fn gateway_poll_started(&self, name: String) -> Option<Arc<()>> {
+        self.gateways.start(name)
     }
 
     /// Lists the namespace's queues on all frontends. A queue can appear more than once.
     pub async fn list(&self, namespace: &NamespaceId) -> Result<Vec<TaskQueueFacts>, StoreError> {
-        let mut queues = self.all().await?;
+        let mut queues = self.all().await?.task_queues;
         queues.retain(|queue| queue.namespace_id == namespace.as_str());
         Ok(queues)
     }
 
-    pub(crate) async fn all(&self) -> Result<Vec<TaskQueueFacts>, StoreError> {
-        let mut queues = self.local();
+    pub(crate) async fn all(&self) -> Result<PolledTaskQueues, StoreError> {
+        let mut all = self.local();
         let others = self.other_frontends();
         for (host, record) in self.records.list("", None, HOSTS_MAX).await? {
             if others.contains(&host) && self.is_current(&record) {
-                queues.extend(record.task_queues);
+                all.task_queues.extend(record.task_queues);
+                all.gateways.extend(record.gateways);
             }
         }
-        Ok(queues)
+        all.gateways.sort();
+        all.gateways.dedup();
+        Ok(all)
     }
 
-    /// Drops the idle queues and returns the others.
-    fn local(&self) -> Vec<TaskQueueFacts> {
-        let mut queues = self.queues.lock();
-        queues.retain(|_, polls| {
-            if Arc::strong_count(&polls.open) > 1 {
-                polls.last_seen = Instant::now();
-            }
-            polls.last_seen.elapsed() < IDLE_MAX
-        });
-        queues.keys().cloned().collect()
+    fn local(&self) -> PolledTaskQueues {
+        PolledTaskQueues {
+            time: Some(time::to_proto(self.now())),
+            task_queues: self.queues.keys(),
+            gateways: self.gateways.keys(),
+        }
     }
 
     fn other_frontends(&self) -> BTreeSet<String> {
@@ -126,11 +126,9 @@ impl PolledQueues {
     }
 
     async fn publish(&self) -> Result<(), StoreError> {
-        let record = PolledTaskQueues {
-            time: Some(time::to_proto(self.now())),
-            task_queues: self.local(),
-        };
-        if record.task_queues.is_empty() || self.other_frontends().is_empty() {
+        let record = self.local();
+        let is_empty = record.task_queues.is_empty() && record.gateways.is_empty();
+        if is_empty || self.other_frontends().is_empty() {
             return Ok(());
         }
         self.records.put(&self.membership.me().id, &record).await
@@ -147,6 +145,34 @@ impl PolledQueues {
 
     fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.clock.now_nanos())
+    }
+}
+
+impl<K: Clone + Eq + Hash> RecentPolls<K> {
+    fn start(&self, key: K) -> Option<Arc<()>> {
+        let mut all = self.0.lock();
+        if KEYS_MAX <= all.len() && !all.contains_key(&key) {
+            return None;
+        }
+        let now = Instant::now();
+        let polls = all.entry(key).or_insert_with(|| Polls {
+            open: Arc::default(),
+            last_seen: now,
+        });
+        polls.last_seen = now;
+        Some(polls.open.clone())
+    }
+
+    /// Drops the idle keys and returns the others.
+    fn keys(&self) -> Vec<K> {
+        let mut all = self.0.lock();
+        all.retain(|_, polls| {
+            if Arc::strong_count(&polls.open) > 1 {
+                polls.last_seen = Instant::now();
+            }
+            polls.last_seen.elapsed() < IDLE_MAX
+        });
+        all.keys().cloned().collect()
     }
 }
 

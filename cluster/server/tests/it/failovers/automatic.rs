@@ -19,7 +19,10 @@ use schema_store::{
 };
 
 use super::{clients::receive, *};
-use crate::cluster::{start_configured_on, stop};
+use crate::{
+    cluster::{start_configured_on, stop},
+    gateway,
+};
 
 mod reports;
 mod status;
@@ -375,4 +378,18 @@ async fn an_isolated_cluster_fails_the_health_route_without_a_write() {
     let problem = &report["problems"][0];
     assert_eq!([&problem["kind"], &problem["cluster"]], ["link", "east"]);
     stop([sites.west]).await;
+}
+
+#[tokio::test]
+async fn a_gateway_holds_calls_until_the_standby_has_taken_over() {
+    simulate();
+    let sites = armed("").await;
+    assert!(can_start(&sites.west).await);
+    let gateway =
+        gateway::Running::start(&[&sites.west.address, &sites.east.address], |_| ()).await;
+    sites.west.node.kill().await;
+    for call in [gateway.signal("id"), gateway.signal("")] {
+        call.await.unwrap().unwrap();
+    }
+    assert_eq!(gateway::signals(&sites.east).await, 2);
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use cluster_runtime::terminal::counted;
-use proto_failover::meridian::failover::v1::{ClusterFacts, TaskQueueFacts};
+use proto_failover::meridian::failover::v1::TaskQueueFacts;
 use proto_messages::{temporal::api::enums::v1::TaskQueueType, time};
 
 use crate::preflight::{
@@ -33,11 +33,12 @@ pub(super) fn dead_letters(evidence: &Evidence) -> Result<Finding, Finding> {
 pub(super) fn workers(evidence: &Evidence) -> Result<Finding, Finding> {
     let target = &evidence.target.name;
     let remedy = format!(
-        "Start workers that connect to {target}. If a load balancer moves them, set \
-         frontend.workersFollowActiveCluster"
+        "Start workers that connect to {target}, or to a gateway that reaches it. If a load \
+         balancer moves them, set frontend.workersFollowActiveCluster"
     );
-    let polled = queue_names(evidence.target.facts_for(WORKERS)?);
-    let summary = format!(
+    let facts = evidence.target.facts_for(WORKERS)?;
+    let polled = queue_names(&facts.task_queues);
+    let mut summary = format!(
         "workers poll {} in {target}",
         counted(polled.len(), "task queue")
     );
@@ -46,7 +47,19 @@ pub(super) fn workers(evidence: &Evidence) -> Result<Finding, Finding> {
             Finding::pass("workers are declared to follow the active cluster")
         }
         Ok(source) => {
-            let needed = queue_names(source);
+            // A gateway moves its workers only if it reaches the target.
+            let (following, fixed): (Vec<_>, Vec<_>) = source
+                .task_queues
+                .iter()
+                .partition(|queue| facts.gateways.contains(&queue.gateway));
+            let following = queue_names(following);
+            let needed = &queue_names(fixed) - &following;
+            if !following.is_empty() {
+                summary += &format!(
+                    ", and gateways move the workers of {}",
+                    counted(following.len(), "task queue")
+                );
+            }
             let missing: Vec<_> = needed.difference(&polled).collect();
             let finding = match missing.is_empty() {
                 true => Finding::pass(summary),
@@ -69,7 +82,7 @@ pub(super) fn workers(evidence: &Evidence) -> Result<Finding, Finding> {
     Ok(finding.with("polled_queues", polled.len()))
 }
 
-fn queue_names(facts: &ClusterFacts) -> BTreeSet<String> {
+fn queue_names<'a>(queues: impl IntoIterator<Item = &'a TaskQueueFacts>) -> BTreeSet<String> {
     let name = |queue: &TaskQueueFacts| {
         let kind = match queue.r#type() {
             TaskQueueType::Activity => "activity",
@@ -81,7 +94,7 @@ fn queue_names(facts: &ClusterFacts) -> BTreeSet<String> {
             (deployment, build) => format!("{} ({kind}, version {deployment}:{build})", queue.name),
         }
     };
-    facts.task_queues.iter().map(name).collect()
+    queues.into_iter().map(name).collect()
 }
 
 pub(super) fn certificates(evidence: &Evidence) -> Result<Finding, Finding> {

@@ -320,3 +320,20 @@ fn workers_that_follow_a_balancer_are_not_expected_at_the_standby() {
         );
     }
 }
+
+#[test]
+fn workers_follow_a_gateway_only_if_it_reaches_the_target() {
+    for (connected, expected) in [
+        ("another", ReadinessState::Warning),
+        ("theirs", ReadinessState::Ready),
+    ] {
+        let mut evidence = healthy();
+        facts(&mut evidence.source).task_queues[0].gateway = "theirs".into();
+        facts(&mut evidence.target).task_queues.clear();
+        facts(&mut evidence.target).gateways = vec![connected.into()];
+        assert_eq!(
+            report(&evidence, false).readiness.unwrap().state(),
+            expected
+        );
+    }
+}

@@ -1,0 +1,101 @@
+//! Sends a call to one frontend, and classifies the result.
+
+use std::error::Error;
+
+use cluster_rpc::{Channels, INTERNAL_MESSAGE_BYTES_MAX, Traffic, channel::Address, status};
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use prometheus::IntCounter;
+use proto_messages::temporal::api::errordetails::v1::NamespaceNotActiveFailure;
+use tonic::{Code, ConnectError, Status, body::Body, transport::channel::ResponseFuture};
+use tower::{Service, ServiceExt};
+
+/// The connections to one frontend.
+pub(crate) struct Upstream {
+    pub address: Address,
+    pub channels: Channels,
+    pub attempts: IntCounter,
+}
+
+/// An attempt without a response for the client. The status has the code UNAVAILABLE.
+pub(crate) enum Failure {
+    /// The call has had no effect, so any call may be sent again.
+    NotApplied(Status),
+    /// The call may have had its effect, or may still have it.
+    Unknown(Status),
+}
+
+impl Upstream {
+    pub(crate) async fn send(
+        &self,
+        request: impl FnOnce() -> Request<Body>,
+    ) -> Result<Response<Body>, Failure> {
+        self.attempts.inc();
+        let lease = self
+            .channels
+            .lease(self.address.clone(), Traffic::Forwarded)
+            .map_err(Failure::NotApplied)?;
+        let response = {
+            let mut channel = lease.channel();
+            channel
+                .ready()
+                .await
+                .map_err(|error| self.transport_failure(&error))?;
+            channel.call(request())
+        };
+        self.receive(response).await
+    }
+
+    /// Reads the whole response. Once the client has a part of it, the call can no longer move.
+    async fn receive(&self, response: ResponseFuture) -> Result<Response<Body>, Failure> {
+        let (head, body) = response
+            .await
+            .map_err(|error| self.transport_failure(&error))?
+            .into_parts();
+        if head.status != StatusCode::OK {
+            let text = format!("a proxy at {} returned {}", self.address, head.status);
+            return Err(Failure::Unknown(Status::unavailable(text)));
+        }
+        if let Some(status) = Status::from_header_map(&head.headers) {
+            check_final(status)?;
+            return Ok(Response::from_parts(head, Body::empty()));
+        }
+        let body = Limited::new(body, INTERNAL_MESSAGE_BYTES_MAX)
+            .collect()
+            .await
+            .map_err(|error| self.transport_failure(&*error))?;
+        let status = body.trailers().and_then(Status::from_header_map);
+        check_final(status.unwrap_or_else(|| {
+            Status::unavailable(format!("the response of {} is incomplete", self.address))
+        }))?;
+        Ok(Response::from_parts(head, Body::new(body)))
+    }
+
+    fn transport_failure(&self, error: &(dyn Error + 'static)) -> Failure {
+        let status = Status::unavailable(format!(
+            "the gateway's call to {} failed: {}",
+            self.address,
+            status::root_cause(error)
+        ));
+        let mut causes = std::iter::successors(Some(error), |&error| error.source());
+        if causes.any(|cause| cause.is::<ConnectError>()) {
+            Failure::NotApplied(status)
+        } else {
+            Failure::Unknown(status)
+        }
+    }
+}
+
+/// Fails if another attempt could have a better result.
+fn check_final(status: Status) -> Result<(), Failure> {
+    match status.code() {
+        // A synchronous write that its standby has not confirmed is stored all the same.
+        Code::Unavailable => Err(Failure::Unknown(status)),
+        Code::FailedPrecondition
+            if status::decode_detail::<NamespaceNotActiveFailure>(&status).is_some() =>
+        {
+            Err(Failure::NotApplied(Status::unavailable(status.message())))
+        }
+        _ => Ok(()),
+    }
+}

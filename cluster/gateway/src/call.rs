@@ -1,0 +1,119 @@
+//! A client's call, kept whole so that it can be held and sent again.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway};
+use http::{HeaderMap, HeaderValue, Request, Uri};
+use http_body_util::{BodyExt, Full};
+use tokio::time::Instant;
+use tonic::{Status, body::Body};
+
+use crate::{
+    methods::{Kind, Method},
+    routes::{Subject, Target},
+    wire,
+};
+
+/// About what a call's two streams and their tasks take.
+const OVERHEAD_BYTES: usize = 12 * 1024;
+/// `grpc-timeout` has room for eight digits.
+const TIMEOUT_MS_MAX: u128 = 99_999_999;
+
+pub(crate) struct Call {
+    pub subject: Subject,
+    pub kind: Kind,
+    pub deadline: Option<Instant>,
+    uri: Uri,
+    headers: HeaderMap,
+    /// As the client has sent it.
+    body: Bytes,
+}
+
+impl Call {
+    pub(crate) async fn read(
+        request: Request<Body>,
+        gateway: &HeaderValue,
+    ) -> Result<Self, Status> {
+        let (mut head, body) = request.into_parts();
+        let deadline = deadline::timeout_in(&head.headers).map(|timeout| Instant::now() + timeout);
+        let method = Method::at(head.uri.path()).ok_or_else(|| {
+            Status::unimplemented(format!(
+                "this address is a gateway for clients and workers, and does not serve {}; \
+                 connect to a cluster instead",
+                head.uri.path()
+            ))
+        })?;
+        let body = read_body(body).await?;
+        // A malformed request goes to any cluster, which rejects it in the words that SDKs expect.
+        let message = wire::message(&body).unwrap_or_default();
+        gateway::mark(gateway, &mut head.headers, &head.extensions);
+        Ok(Self {
+            subject: method.subject(&message),
+            kind: method.kind(&message),
+            deadline,
+            uri: head.uri,
+            headers: head.headers,
+            body,
+        })
+    }
+
+    /// The estimated memory that it takes while it is open.
+    pub(crate) fn bytes(&self) -> usize {
+        let headers = self
+            .headers
+            .iter()
+            .map(|(name, value)| name.as_str().len() + value.len());
+        // In a compressed request, this can be much longer than the body.
+        let subject = match &self.subject {
+            Subject::Name(text) | Subject::Id(text) => text.len(),
+            Subject::AnyCluster => 0,
+        };
+        OVERHEAD_BYTES + headers.sum::<usize>() + subject + self.body.len()
+    }
+
+    /// Builds the request of one attempt. It ends at the client's deadline, or after `limit`.
+    pub(crate) fn request(&self, target: &Target, limit: Option<Duration>) -> Request<Body> {
+        let mut headers = self.headers.clone();
+        let left = self
+            .deadline
+            .map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        if let Some(timeout) = left.into_iter().chain(limit).min() {
+            let text = format!("{}m", timeout.as_millis().min(TIMEOUT_MS_MAX));
+            headers.insert(
+                deadline::GRPC_TIMEOUT,
+                text.try_into().expect("digits and a letter"),
+            );
+        }
+        if self.kind == Kind::TaskPoll && target.is_active {
+            // In a switchover, the cluster then ends the poll without losing a task. If it forwarded
+            // the poll, the gateway would have to cancel it, perhaps just as it receives one.
+            headers.insert("xdc-redirection", HeaderValue::from_static("false"));
+        }
+        let mut request = Request::new(Body::new(Full::new(self.body.clone())));
+        *request.method_mut() = http::Method::POST;
+        *request.version_mut() = http::Version::HTTP_2;
+        *request.uri_mut() = self.uri.clone();
+        *request.headers_mut() = headers;
+        request
+    }
+}
+
+/// Copies the bytes, because a slice would keep the connection's whole read buffer alive.
+async fn read_body(mut body: Body) -> Result<Bytes, Status> {
+    let mut whole = Vec::new();
+    while let Some(frame) = body.frame().await {
+        whole.extend_from_slice(&frame?.into_data().unwrap_or_default());
+        let announced = whole
+            .first_chunk::<{ wire::PREFIX_BYTES }>()
+            .map_or(0, |[_, length @ ..]| u32::from_be_bytes(*length) as usize);
+        let size = announced.max(whole.len().saturating_sub(wire::PREFIX_BYTES));
+        if PUBLIC_MESSAGE_BYTES_MAX < size {
+            // SDKs compare this text, and do not retry.
+            return Err(Status::resource_exhausted(format!(
+                "grpc: received message larger than max ({size} vs. {PUBLIC_MESSAGE_BYTES_MAX})"
+            )));
+        }
+    }
+    Ok(whole.into_boxed_slice().into())
+}

@@ -1,0 +1,65 @@
+//! The configuration of a gateway.
+
+use std::{net::SocketAddr, time::Duration};
+
+use certs::ServerTls;
+use cluster_rpc::{ClusterToken, Security};
+
+/// What a gateway serves, and which clusters it calls.
+#[derive(Clone)]
+pub struct Options {
+    /// Its name in the clusters' status. It must differ from that of every other gateway.
+    pub name: String,
+    /// The `host:port` of each frontend. Where several can serve a call, the first is chosen.
+    pub clusters: Vec<String>,
+    /// Secures the connections to the clusters.
+    pub security: Security,
+    /// For reading the routes. It is never added to a client's call.
+    pub token: ClusterToken,
+    /// The gRPC port.
+    pub grpc: Port,
+    /// The port of the HTTP API.
+    pub http: Option<Port>,
+    /// The HTTP headers that are forwarded beside the usual ones.
+    pub http_headers: Vec<String>,
+    /// The port of the metrics and the health routes.
+    pub metrics: Option<SocketAddr>,
+    /// How long a call may wait for a cluster. An earlier deadline of the call applies first.
+    pub hold_max: Duration,
+    /// The memory of all open calls. Further calls are rejected.
+    pub call_bytes_max: usize,
+}
+
+/// An address to listen on.
+#[derive(Clone)]
+pub struct Port {
+    /// Port 0 lets the system choose one.
+    pub address: SocketAddr,
+    /// `None` for plaintext.
+    pub tls: Option<ServerTls>,
+}
+
+impl Options {
+    /// A gateway with only a gRPC port, and without TLS.
+    pub fn new(name: String, listen: SocketAddr, clusters: Vec<String>) -> Self {
+        Self {
+            name,
+            clusters,
+            security: Security::Plain,
+            token: ClusterToken::default(),
+            grpc: Port::plain(listen),
+            http: None,
+            http_headers: Vec::new(),
+            metrics: None,
+            hold_max: Duration::from_secs(60),
+            call_bytes_max: 512 << 20,
+        }
+    }
+}
+
+impl Port {
+    /// A port without TLS.
+    pub fn plain(address: SocketAddr) -> Self {
+        Self { address, tls: None }
+    }
+}

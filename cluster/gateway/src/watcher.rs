@@ -1,0 +1,121 @@
+//! Keeps one frontend's entry in the routes current, with a long poll.
+
+use std::time::Duration;
+
+use cluster_rpc::{ClusterToken, INTERNAL_MESSAGE_BYTES_MAX, status};
+use prometheus::IntGauge;
+use proto_failover::meridian::gateway::v1::{GetRoutesRequest, GetRoutesResponse};
+use proto_failover_service::meridian::gateway::v1::routing_service_client::RoutingServiceClient;
+use proto_messages::temporal::api::errordetails::v1::PermissionDeniedFailure;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until, timeout},
+};
+use tonic::{Code, Request, Status, transport::Channel};
+
+use crate::routes::{Contact, Report, Routes};
+
+/// A frontend responds after five seconds. Pings detect a silent connection sooner than this.
+const POLL_TIMEOUT: Duration = Duration::from_secs(8);
+/// The least time between two polls. Frontends behind one address can disagree for a moment.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Clone)]
+pub(crate) struct Watcher {
+    pub gateway: String,
+    pub frontend: usize,
+    pub channel: Channel,
+    pub token: ClusterToken,
+    pub routes: watch::Sender<Routes>,
+    pub is_up: IntGauge,
+}
+
+impl Watcher {
+    pub(crate) async fn run(self) {
+        let mut known_digest = None;
+        loop {
+            let began = Instant::now();
+            match self.poll(known_digest).await {
+                Ok(response) => {
+                    known_digest = Some(response.digest);
+                    self.publish(Contact::Up, response.routes.map(Report::from));
+                    sleep_until(began + POLL_INTERVAL).await;
+                }
+                Err(error) => {
+                    // Without a digest, the next poll returns as soon as the frontend is back.
+                    known_digest = None;
+                    self.publish(
+                        Contact::Down {
+                            cause: explain(&error),
+                        },
+                        None,
+                    );
+                    sleep_until(began + RETRY_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    async fn poll(&self, known_digest: Option<u64>) -> Result<GetRoutesResponse, Status> {
+        let message = GetRoutesRequest {
+            gateway: self.gateway.clone(),
+            known_digest,
+        };
+        let request = Request::from_parts(self.token.headers()?, Default::default(), message);
+        let mut client = RoutingServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
+        let response = timeout(POLL_TIMEOUT, client.get_routes(request)).await;
+        Ok(response
+            .map_err(|_| Status::deadline_exceeded("it does not respond"))??
+            .into_inner())
+    }
+
+    fn publish(&self, contact: Contact, report: Option<Report>) {
+        self.is_up.set((contact == Contact::Up).into());
+        self.routes.send_if_modified(|routes| {
+            let frontend = &mut routes.frontends[self.frontend];
+            // A notification wakes every open call, so a new cause alone sends none.
+            let has_changed =
+                std::mem::discriminant(&frontend.contact) != std::mem::discriminant(&contact);
+            let address = &frontend.address;
+            match &contact {
+                Contact::Down { cause } if has_changed => {
+                    tracing::warn!(address, cause, "the gateway cannot use a cluster; retrying")
+                }
+                Contact::Up if has_changed => {
+                    tracing::info!(address, "the gateway is connected to a cluster")
+                }
+                _ => {}
+            }
+            frontend.contact = contact;
+            let Some(report) = report else {
+                return has_changed;
+            };
+            frontend.report = Some(report);
+            true
+        });
+    }
+}
+
+fn explain(error: &Status) -> String {
+    if let Some(refusal) = status::decode_detail::<PermissionDeniedFailure>(error) {
+        return format!("permission denied: {}", refusal.reason);
+    }
+    let Some(source) = std::error::Error::source(error) else {
+        return match error.code() {
+            Code::Unimplemented => {
+                "it is not the gRPC port of a frontend of Meridian 0.6.0 or later".to_owned()
+            }
+            _ => error.message().to_owned(),
+        };
+    };
+    let cause = status::root_cause(source);
+    if cause.contains("cannot connect") {
+        return cause;
+    }
+    // A server rejects a missing certificate, or plaintext, by closing the connection.
+    format!(
+        "{cause} (if the cluster is running, check its gRPC port, --cluster-ca and --cluster-cert)"
+    )
+}

@@ -1,0 +1,69 @@
+//! Finds single fields in an encoded request. It skips all others, so it never decodes a payload.
+
+use std::{borrow::Cow, io::Read};
+
+use cluster_rpc::PUBLIC_MESSAGE_BYTES_MAX;
+use flate2::bufread::GzDecoder;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+
+/// gRPC puts a compression flag and the length before each message.
+pub(crate) const PREFIX_BYTES: usize = 5;
+
+/// Returns the message in a request's body, or `None` if the body is malformed.
+pub(crate) fn message(body: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let ([compression, length @ ..], rest) = body.split_first_chunk::<PREFIX_BYTES>()?;
+    let message = rest.get(..u32::from_be_bytes(*length) as usize)?;
+    if *compression == 0 {
+        return Some(message.into());
+    }
+    let mut plain = Vec::new();
+    let mut decoder = GzDecoder::new(message).take(PUBLIC_MESSAGE_BYTES_MAX as u64);
+    decoder.read_to_end(&mut plain).ok()?;
+    Some(plain.into())
+}
+
+/// Returns the bytes of the field at this path of field numbers, unless it is absent or empty.
+pub(crate) fn field<'a>(message: &'a [u8], path: &[u32]) -> Option<&'a [u8]> {
+    last_value(message, path).filter(|value| !value.is_empty())
+}
+
+/// If a field appears twice, protobuf takes the last value, and so will the cluster.
+fn last_value<'a>(mut message: &'a [u8], path: &[u32]) -> Option<&'a [u8]> {
+    let Some((wanted, inner)) = path.split_first() else {
+        return Some(message);
+    };
+    let mut found = None;
+    while !message.is_empty() {
+        let (number, kind) = decode_key(&mut message).ok()?;
+        let start = message;
+        skip_field(kind, number, &mut message, DecodeContext::default()).ok()?;
+        if number == *wanted {
+            let mut value = &start[..start.len() - message.len()];
+            if kind == WireType::LengthDelimited {
+                decode_varint(&mut value).ok()?;
+            }
+            found = last_value(value, inner).or(found);
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_value_of_a_field_applies() {
+        assert_eq!(field(b"\x0a\x01a\x10\x07\x0a\x01b", &[1]), Some(&b"b"[..]));
+        assert_eq!(field(b"\x0a\x01a\x0a\x00", &[1]), None);
+    }
+
+    #[test]
+    fn a_truncated_request_has_no_fields() {
+        let body = b"\0\0\0\0\x05\x12\x03\x0a\x01a";
+        let whole = message(body).unwrap();
+        assert_eq!(field(&whole, &[2, 1]), Some(&b"a"[..]));
+        assert!((0..body.len()).all(|end| message(&body[..end]).is_none()));
+        assert!((0..whole.len()).all(|end| field(&whole[..end], &[2, 1]).is_none()));
+    }
+}

@@ -1,0 +1,133 @@
+//! The headers by which a gateway marks a client's call, and passes on the client's certificate.
+//!
+//! A gateway vouches for one fact: the client has the certificate's key. The cluster verifies the
+//! chain against its own CAs and revocation lists, as it would in a handshake.
+
+use std::sync::{Arc, OnceLock};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use certs::{Issuers, Peer};
+use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
+use parking_lot::Mutex;
+use proto_ids::maps::HashMap;
+use rustls_pki_types::CertificateDer;
+use tonic::Status;
+
+use crate::{guard::AuthenticatedPeer, serve::ShownCertificates};
+
+/// The service from which gateways read their routes.
+pub const ROUTING_SERVICE: &str = "meridian.gateway.v1.RoutingService";
+/// The length of a gateway's name.
+pub const NAME_BYTES_MAX: usize = 300;
+
+const NAME: HeaderName = HeaderName::from_static("meridian-gateway");
+/// Base64 of each certificate, separated by commas. The client's own comes first.
+const CHAIN: HeaderName = HeaderName::from_static("meridian-client-certificates");
+const CLIENTS_MAX: usize = 1_024;
+
+/// In the extensions of a call that a gateway makes for a client. Any caller can claim to be a
+/// gateway, so only the authorization may act on [`Self::client`].
+#[derive(Clone, Debug)]
+pub struct ThroughGateway {
+    name: HeaderValue,
+    chain: Option<HeaderValue>,
+}
+
+/// Saves encoding or verifying a chain for every call. It ends with its connection, so a revocation
+/// takes effect as soon as it does for a direct client.
+#[derive(Debug, Default)]
+pub(crate) struct ChainCache {
+    /// In a gateway: the header for the connection's client.
+    encoded: OnceLock<Option<HeaderValue>>,
+    /// In a frontend: the clients behind the connection's gateway.
+    verified: Mutex<HashMap<HeaderValue, Arc<Peer>>>,
+}
+
+/// Sets the headers of a client's call, replacing any that the client has sent itself.
+pub fn mark(gateway: &HeaderValue, headers: &mut HeaderMap, extensions: &Extensions) {
+    headers.insert(NAME, gateway.clone());
+    headers.remove(CHAIN);
+    if let Some(shown) = extensions.get::<ShownCertificates>()
+        && let Some(chain) = shown.cache.encoded.get_or_init(|| encode(&shown.chain))
+    {
+        headers.insert(CHAIN, chain.clone());
+    }
+}
+
+/// Whether a text can be a gateway's name.
+pub fn is_name(text: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+impl ThroughGateway {
+    /// Removes the headers, because a standby that forwards the call is not a gateway.
+    pub(crate) fn take(headers: &mut HeaderMap) -> Option<Self> {
+        Some(Self {
+            name: headers.remove(NAME)?,
+            chain: headers.remove(CHAIN),
+        })
+    }
+
+    /// The name that the gateway gives itself, if it is valid.
+    pub fn name(&self) -> Option<&str> {
+        self.name.to_str().ok().filter(|name| is_name(name))
+    }
+
+    /// Returns the holder of the client's certificate, who never counts as a cluster. Returns `None`
+    /// if the client has shown none, or if this port asks for none.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this port would not accept the certificate.
+    pub fn client(&self, extensions: &Extensions) -> Result<Option<AuthenticatedPeer>, Status> {
+        let Some((chain, shown)) = self
+            .chain
+            .as_ref()
+            .zip(extensions.get::<ShownCertificates>())
+        else {
+            return Ok(None);
+        };
+        let mut verified = shown.cache.verified.lock();
+        if let Some(holder) = verified.get(chain) {
+            return Ok(Some(AuthenticatedPeer::client(holder.clone())));
+        }
+        let holder = verify(chain, &shown.issuers).map(Arc::new).ok_or_else(|| {
+            Status::permission_denied(
+                "the gateway has accepted the client certificate, but the cluster does not: it has \
+                 expired, is revoked, or is from a CA that the cluster does not trust",
+            )
+        })?;
+        if CLIENTS_MAX <= verified.len() {
+            verified.clear();
+        }
+        verified.insert(chain.clone(), holder.clone());
+        Ok(Some(AuthenticatedPeer::client(holder)))
+    }
+
+    /// Without an authorizer, a certificate is a caller's whole permission. A gateway must not lend
+    /// its own to a client that has none.
+    pub(crate) fn require_client(&self, extensions: &Extensions) -> Result<(), Status> {
+        if extensions.get::<ShownCertificates>().is_none() || self.client(extensions)?.is_some() {
+            return Ok(());
+        }
+        Err(Status::permission_denied(
+            "the cluster requires a client certificate, and the gateway has received none; start \
+             the gateway with --client-ca",
+        ))
+    }
+}
+
+fn encode(chain: &[CertificateDer<'_>]) -> Option<HeaderValue> {
+    let parts = Vec::from_iter(chain.iter().map(|der| BASE64_STANDARD.encode(der)));
+    parts.join(",").try_into().ok()
+}
+
+fn verify(header: &HeaderValue, trusted: &Issuers) -> Option<Peer> {
+    let parts = header.as_bytes().split(|byte| *byte == b',');
+    let chain: Vec<CertificateDer<'_>> = parts
+        .map(|part| Some(BASE64_STANDARD.decode(part).ok()?.into()))
+        .collect::<Option<_>>()?;
+    let holder = Peer::of(chain.first()?).ok()?;
+    let issuers = trusted.of(&chain);
+    (!issuers.is_empty()).then_some(Peer { issuers, ..holder })
+}
