@@ -1,5 +1,5 @@
 # Two replicating clusters for development, each with PostgreSQL, the console and Temporal's Web UI,
-# behind HAProxy. See docs/guides/containers.md.
+# behind a gateway and HAProxy. See docs/guides/containers.md.
 name: meridian
 
 x-meridian: &meridian
@@ -106,7 +106,16 @@ services:
     environment: { TEMPORAL_ADDRESS: "east:7233" }
     ports: ["127.0.0.1:8180:8080"]
 
-  # Sends clients to the cluster in which the namespace is active.
+  # Sends each call to the cluster in which its namespace is active.
+  gateway:
+    <<: *meridian
+    volumes: []
+    restart: on-failure
+    stop_grace_period: 30s
+    command: gateway --cluster west:7233,east:7233 --listen 0.0.0.0:7440 --http-listen 0.0.0.0:7441
+    ports: ["127.0.0.1:7440:7440", "127.0.0.1:7441:7441"]
+
+  # Sends each connection to the cluster in which one namespace is active.
   balancer:
     image: haproxy:2.6
     restart: on-failure

@@ -103,6 +103,7 @@ def check_compose(box: Sandbox, image: Image) -> None:
         return run(*image.command(services[name].get("environment", {}), arguments.split() or services[name]["command"]))
 
     run_service("certs")
+    box.start("gateway", *image.command({}, services["gateway"]["command"]))
     # Here the certificates and the witness's database share one volume.
     box.start("witness", *image.command({}, [word.replace("/certs/", "/var/lib/meridian/") for word in services["witness"]["command"]]))
     for name, address in ADDRESSES.items():
@@ -115,6 +116,7 @@ def check_compose(box: Sandbox, image: Image) -> None:
         run_service(f"{name}-pairing")
     run_service("operator", "namespace register --namespace orders --clusters west,east")
     switch_over(partial(run_service, "operator"), "orders")
+    assert json.loads(meridian("namespace describe -n orders --address 127.0.0.1:7440 -o json"))["active_cluster"] == "east"
     run_service("operator", "namespace update --namespace orders --durability sync --address east:7237")
     run_service("operator", "auto enable --namespace orders --wait 1m --address east:7237")
     for address in ADDRESSES.values():

@@ -122,7 +122,8 @@ class Kubernetes:
                     variables[variable["name"]] = self.read_secret(namespace, secret["name"])[secret["key"]]
                 case {"fieldRef": {"fieldPath": "status.podIP"}}:
                     variables[variable["name"]] = address
-        return self.box.start(name, MERIDIAN, *map(relocate, container["args"]), env=variables)
+        arguments = [relocate(word).replace("listen=0.0.0.0", f"listen={address}") for word in container["args"]]
+        return self.box.start(name, MERIDIAN, *arguments, env=variables)
 
     def run_jobs(self, namespace: str, purpose: str) -> int:
         """Runs the unfinished jobs whose name contains `purpose`, and returns their number."""

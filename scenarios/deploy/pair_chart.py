@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from guide import require_failure
+from guide import certificate, require_failure
 from harness import DEPLOY, meridian, sandbox, switch_over, wait_for
 from kube import Kubernetes
 from stores import postgres_server
@@ -20,7 +20,7 @@ def install(kube: Kubernetes, name: str, files: Path) -> None:
     helm = kube.box.start("helm", "helm", "install", name, DEPLOY / "helm/meridian", "-n", name, *kube.helm_flags, *values)
     wait_for(f"the schema job of {name}", lambda: kube.run_jobs(name, "schema"))
     assert helm.wait(120) == 0
-    # The list is sorted by name, so the frontend gets the first address.
+    # The list is sorted by name, so the frontend gets the first address, and the gateway the second.
     for number, deployment in enumerate(kube.resource(name, "deployments")["items"], 1):
         kube.start_pod(deployment, f"{SUBNETS[name]}.{number}")
 
@@ -30,15 +30,17 @@ def main() -> None:
         database = box.stack.enter_context(postgres_server(box.folder, 5432))
         kube, pair = Kubernetes(box), box.folder / "pair"
         names = "".join(f"{subnet}.1 {name}.example.com\n" for name, subnet in SUBNETS.items())
-        box.mount(box.write("hosts", f"127.0.0.1 localhost\n{names}"), Path("/etc/hosts"))
+        box.mount(box.write("hosts", f"127.0.0.1 localhost\n{SUBNETS['west']}.2 orders.example.com\n{names}"), Path("/etc/hosts"))
         sites = " ".join(f"--site {n}={n}.example.com --database {n}=postgres://meridian@127.0.0.1/{n}?sslmode=disable" for n in SUBNETS)
-        meridian(f"pair init --helm {sites} --shards 2 -n orders --dir {pair}")
+        meridian(f"pair init --helm {sites} --gateway orders.example.com --shards 2 -n orders --dir {pair}")
         for name in SUBNETS:
             database.create(name)
             install(kube, name, pair / name)
         profile = f"--config-file {pair}/temporal.toml --profile"
         meridian(f"pair apply --dir {pair}")
         switch_over(lambda command: meridian(f"{command} {profile} west"), "orders")
+        described = meridian(f"namespace describe -n orders -o json --address orders.example.com:7240 {certificate(pair, 'client')}")
+        assert json.loads(described)["active_cluster"] == "east"
         meridian(f"pair connect {profile} west --also-profile east")
         require_failure(f"pair rotate --dir {pair}", 5, f"kubectl apply -f {pair}/west/secrets.json")
 

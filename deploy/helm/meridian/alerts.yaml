@@ -249,3 +249,19 @@ groups:
         annotations:
           summary: The certificate of the witness at {{ $labels.member }} expires within two weeks.
           runbook_url: docs/guides/security.md#certificates
+
+      - alert: MeridianGatewayDisconnected
+        expr: meridian_gateway_cluster_up == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Gateway {{ $labels.instance }} cannot use {{ $labels.address }}, and could not follow a failover to it.
+          runbook_url: docs/guides/gateway.md#monitor-it
+
+      - alert: MeridianGatewayCertificateExpiring
+        expr: min by (instance) (meridian_gateway_certificate_seconds_left) < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate of gateway {{ $labels.instance }} expires within two weeks.
+          runbook_url: docs/guides/gateway.md#secure-it

@@ -15,7 +15,7 @@ server:
     pullPolicy: IfNotPresent
   # Run all four services in each pod, with the settings of `frontend`.
   singleProcess: false
-  # Serve clients and peers on both IPv4 and IPv6. An IPv6-only cluster does not need this.
+  # Serve clients and peers on both IPv4 and IPv6. An IPv6-only cluster needs this only for the gateway.
   dualStack: false
 
   # Each service can override the keys in this group.
@@ -109,6 +109,32 @@ pairing:
   peers: {}
   podLabels: {}
   podAnnotations: {}
+
+# One address for this region's clients and workers, which follows failovers. See docs/guides/gateway.md.
+gateway:
+  enabled: false
+  # Required. The frontends of all clusters, including this one, as HOST:PORT.
+  clusters: []
+  replicaCount: 2
+  service: { type: ClusterIP, port: 7240, httpPort: 7241, annotations: {} }
+  # For clients: a `secretName` with tls.crt and tls.key. `requireClientAuth: true` uses its ca.crt.
+  tls: {}
+  # For the clusters: a `secretName` with ca.crt, tls.crt and tls.key. `revocationList: true` uses
+  # its ca.crl. Set `clientCertificate: false` if it has only ca.crt.
+  clusterTls: {}
+  # A secret whose key `token` is the value of --token-file.
+  tokenSecretName: ""
+  additionalArgs: []
+  resources:
+    requests: { cpu: 100m, memory: 64Mi }
+    limits: { memory: 1Gi }
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
+  priorityClassName: ""
 
 # Temporal's Web UI. With tls.frontend, mount its certificates and set its TEMPORAL_TLS_* variables.
 web:

@@ -98,6 +98,7 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
             "/clusterMetadata/failoverVersionIncrement",
         )?,
         witness: None,
+        gateway: None,
         etcd: Vec::new(),
         balancer: directory
             .read(BALANCER)?

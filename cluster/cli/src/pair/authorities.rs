@@ -22,6 +22,7 @@ use crate::certificates::{OPERATOR, Operator};
 pub(super) const CLUSTERS: &str = "clusters";
 pub(super) const CLIENTS: &str = "clients";
 pub(super) const CLIENT: &str = "client";
+pub(super) const GATEWAY: &str = "gateway";
 pub(super) const WITNESS: &str = "witness";
 
 const SIGNING: &str = "ca";
@@ -244,6 +245,7 @@ impl Holder {
             all.extend(description.sites.iter().map(Self::internode));
         }
         all.extend(Self::witness(description));
+        all.extend(Self::gateway(description));
         all.extend(Self::temporal(description));
         all
     }
@@ -272,6 +274,15 @@ impl Holder {
         let members = description.witness_members();
         let hosts = Vec::from_iter(members.iter().map(|member| host_of(member).to_owned()));
         (!hosts.is_empty()).then(|| Self::server(CLUSTERS, WITNESS, &hosts))
+    }
+
+    /// Clients verify it with the same CA as the sites.
+    pub(super) fn gateway(description: &Description) -> Option<Self> {
+        Some(Self::server(
+            CLUSTERS,
+            GATEWAY,
+            &[description.gateway.clone()?],
+        ))
     }
 
     pub(super) fn temporal(description: &Description) -> Option<Self> {

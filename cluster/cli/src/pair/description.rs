@@ -20,6 +20,7 @@ pub(super) use database::Database;
 
 pub(super) const FILE: &str = "pair.toml";
 pub(super) const FRONTEND_PORT: u16 = 7233;
+pub(super) const GATEWAY_PORT: u16 = 7240;
 pub(super) const WITNESS_PORT: u16 = 7230;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -31,6 +32,8 @@ pub(super) struct Description {
     /// The members of an etcd witness, as HOST:PORT.
     #[serde(default)]
     pub etcd: Vec<String>,
+    /// The host under which clients reach the gateways.
+    pub gateway: Option<String>,
     pub balancer: Option<String>,
     #[serde(default)]
     pub helm: bool,

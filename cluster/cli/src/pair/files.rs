@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    authorities::{Authorities, CLIENT, CLIENTS, CLUSTERS, Credentials, Holder, Trust, WITNESS},
+    authorities::{
+        Authorities, CLIENT, CLIENTS, CLUSTERS, Credentials, GATEWAY, Holder, Trust, WITNESS,
+    },
     description::{Description, Site, Temporal},
     disk,
     render::{self, SETTINGS_HEADER, Values},
@@ -15,6 +17,9 @@ use crate::certificates::OPERATOR;
 const SERVER: &str = include_str!("templates/meridian.yaml");
 const VALUES: &str = include_str!("templates/values.yaml");
 const AUTHORIZATION: &str = include_str!("templates/authorization.yaml");
+const GATEWAY_VALUES: &str = include_str!("templates/gateway-values.yaml");
+const GATEWAY_RULE: &str =
+    r#"- { name: "CN=gateway", issuer: "@cluster_ca@", permissions: ["temporal-system:gateway"] }"#;
 const PROFILE: &str = include_str!("templates/profile.toml");
 const TEMPORAL_KEYS: &str = include_str!("templates/temporal.yaml");
 
@@ -60,6 +65,7 @@ pub(super) fn generate(
         }
     }
     generator.add_witness()?;
+    generator.add_gateway()?;
     generator.add_temporal()?;
     if description.balancer.is_some() {
         generator
@@ -92,7 +98,7 @@ impl Generator<'_> {
         let internode_ca = self.authorities.trust(&holder.ca)?.certificates;
         let both_lists = format!("{}{}", self.clusters.revoked, self.clients.revoked);
         let name = |group: &str| format!("{}-{group}-tls", site.name);
-        let items = [
+        let mut items = vec![
             secret(&name("frontend"), own, &self.both_cas(), Some(&both_lists)),
             secret(
                 &name("peer"),
@@ -102,6 +108,16 @@ impl Generator<'_> {
             ),
             secret(&name("internode"), &internode, &internode_ca, None),
         ];
+        if let Some(holder) = Holder::gateway(self.description) {
+            let gateway = self.authorities.credentials(&holder)?;
+            items.push(secret(&name("gateway"), &gateway, &self.both_cas(), None));
+            items.push(secret(
+                &name("gateway-cluster"),
+                &gateway,
+                &self.clusters.certificates,
+                Some(&self.clusters.revoked),
+            ));
+        }
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
         self.add(&site.name, "secrets.json", format!("{list:#}\n"));
         self.add(&site.name, "values.yaml", self.values(site).fill(VALUES));
@@ -115,6 +131,19 @@ impl Generator<'_> {
         }
         if self.description.witness.is_some() {
             self.add_service(WITNESS, render::witness_script(self.description));
+        }
+        Ok(())
+    }
+
+    /// With Helm, the gateways are part of each release.
+    fn add_gateway(&mut self) -> anyhow::Result<()> {
+        if !self.description.helm
+            && let Some(holder) = Holder::gateway(self.description)
+        {
+            self.add_credentials(GATEWAY, &self.authorities.credentials(&holder)?);
+            self.add(GATEWAY, "client-cas.pem", self.both_cas());
+            self.add(GATEWAY, "ca.crl", self.clusters.revoked.clone());
+            self.add_service(GATEWAY, render::gateway_script(self.description));
         }
         Ok(())
     }
@@ -189,9 +218,14 @@ impl Generator<'_> {
     }
 
     fn values(&self, site: &Site) -> Values {
-        let values = Values::of_site(self.description, site)
+        let mut values = Values::of_site(self.description, site)
             .with("cluster_ca", &self.clusters.subject_pattern)
             .with("client_ca", &self.clients.subject_pattern);
+        if self.description.gateway.is_some() {
+            let rule = values.fill(GATEWAY_RULE);
+            let section = values.fill(GATEWAY_VALUES);
+            values = values.with("gateway_rule", rule).with("gateway", section);
+        }
         let authorization = values.fill(AUTHORIZATION);
         values.with("authorization", authorization)
     }

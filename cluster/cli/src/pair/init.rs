@@ -15,8 +15,8 @@ use cluster_cli_connection::DEFAULT_NAMESPACE;
 use serde::Serialize;
 
 use super::{
-    authorities::{Authorities, WITNESS},
-    description::{self, Database, Description, Namespace, Protection, Site},
+    authorities::{Authorities, GATEWAY, WITNESS},
+    description::{self, Database, Description, GATEWAY_PORT, Namespace, Protection, Site},
     directory::Directory,
     files::{self, BALANCER},
     from_temporal::{self, TemporalArgs},
@@ -50,6 +50,10 @@ pub struct InitArgs {
     /// Number of history shards. A site keeps it until it gets a new database.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=16_384))]
     pub shards: u16,
+    /// Also configure gateways, which clients reach under this name and which hide failovers from
+    /// them. Use localhost to run one on each machine of the application.
+    #[arg(long, value_name = "HOST", value_parser = host_name)]
+    pub gateway: Option<String>,
     /// Also configure HAProxy on this host, to send clients to the active cluster. The clusters
     /// then serve health checks and metrics to the network, on port 9090 without TLS.
     #[arg(long, value_name = "HOST", value_parser = host_name, conflicts_with = "helm")]
@@ -135,6 +139,7 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         failover_version_increment: FAILOVER_VERSION_INCREMENT,
         witness: args.witness.clone(),
         etcd: Vec::new(),
+        gateway: args.gateway.clone(),
         balancer: args.balancer.clone(),
         helm: args.helm,
         namespaces: vec![Namespace::new(&args.namespace, protection)],
@@ -186,6 +191,14 @@ fn next_steps(directory: &Directory, description: &Description) -> anyhow::Resul
             .iter()
             .map(|host| format!("run HAProxy on {host} with {}", path(BALANCER))),
     );
+    if let Some(host) = &description.gateway {
+        let start = if description.helm {
+            format!("point {host} at the gateway service of each release")
+        } else {
+            steps.start(GATEWAY, host)
+        };
+        texts.push(format!("{start}; clients connect to {host}:{GATEWAY_PORT}"));
+    }
     texts.push(format!("give {} to clients and workers", path("client")));
     if description.temporal.is_some() {
         texts.push(steps.for_temporal());
@@ -262,6 +275,11 @@ mod tests {
             ("--site west=a --site east=fd00::1", "IPv6"),
             ("SITES --witness east", "identify it as"),
             ("SITES --witness e.example", "another host"),
+            ("SITES --gateway east", "identify it as"),
+            (
+                "--site west=a --site gateway=b --gateway c",
+                "cluster of that name",
+            ),
             ("SITES --helm", "SQLite"),
             (
                 "SITES --database west=mysql://a@b/c --database east=mysql://d@B:3306/c",

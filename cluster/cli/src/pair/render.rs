@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::description::{Database, Description, Site, Temporal, WITNESS_PORT, host_of};
+use super::description::{
+    Database, Description, GATEWAY_PORT, Site, Temporal, WITNESS_PORT, host_of,
+};
 
 const SCRIPT: &str = include_str!("templates/start.sh.in");
 const UNIT: &str = include_str!("templates/meridian.service");
@@ -32,6 +34,7 @@ impl Values {
             .with("increment", description.failover_version_increment)
             .with("namespace", description.first_namespace())
             .with("client_permissions", Vec::from_iter(permissions).join(", "))
+            .with("frontends", json!(frontends(description)))
             .with("shards", site.shards)
             .with("sql", datastore(description, &site.database))
             .with("settings", settings(description).join(", "))
@@ -246,6 +249,21 @@ pub(super) fn witness_script(description: &Description) -> String {
         sites.join(",")
     );
     Values::default().with("command", command).fill(SCRIPT)
+}
+
+pub(super) fn gateway_script(description: &Description) -> String {
+    let command = format!(
+        r"exec meridian gateway --cluster {} \
+  --listen 0.0.0.0:{GATEWAY_PORT} --http-listen 0.0.0.0:7241 --metrics-listen 0.0.0.0:7242 \
+  --tls-cert gateway.pem --tls-key gateway.key --client-ca client-cas.pem \
+  --cluster-cert gateway.pem --cluster-key gateway.key --cluster-ca ca.pem --cluster-crl ca.crl",
+        frontends(description).join(",")
+    );
+    Values::default().with("command", command).fill(SCRIPT)
+}
+
+fn frontends(description: &Description) -> Vec<String> {
+    description.sites.iter().map(Site::frontend).collect()
 }
 
 /// Returns the systemd unit that runs a folder's `start.sh`.

@@ -27,12 +27,12 @@ pub struct RotateArgs {
     /// Begin to replace the CAs. During a replacement, print the steps of its current phase.
     #[arg(long, group = "job")]
     pub ca: bool,
-    /// Begin the next phase of the replacement. You confirm that all clients and workers use the
+    /// Begin the next phase of the replacement. You confirm that all clients, workers and gateways use the
     /// files of the current one; the command checks the clusters and the witness itself.
     #[arg(long, group = "job")]
     pub clients_updated: bool,
-    /// Revoke and replace only the certificate of this site, or of client, operator or witness. Its
-    /// calls fail from when a cluster has the new revocation list until it has the new certificate.
+    /// Revoke and replace only the certificate of this site, or of client, gateway, operator or witness.
+    /// Its calls fail from when a cluster has the new revocation list until it has the new certificate.
     #[arg(long, value_name = "HOLDER", group = "job")]
     pub revoke: Option<String>,
     /// The directory and the output format.
@@ -78,7 +78,7 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
             .find(|holder| holder.name == *name && name != "internode");
         let holder = holder.with_context(|| {
             format!(
-                "this pair has no certificate of {name}; name a site, client, operator or witness"
+                "this pair has no certificate of {name}; name a site, client, gateway, operator or witness"
             )
         })?;
         rotation.authorities.revoke(holder)?;

@@ -16,7 +16,7 @@ use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::Serialize;
 
 use super::{
-    authorities::{CLIENT, WITNESS, lineage},
+    authorities::{CLIENT, GATEWAY, WITNESS, lineage},
     description::{Description, Service, Site, host_of},
     directory::{Directory, FileChange},
     files::{BALANCER, Files, PROFILES, TEMPORAL},
@@ -106,7 +106,15 @@ impl<'a> Steps<'a> {
 
     /// Returns the steps for the holders that only call the clusters, in a phase of a CA's replacement.
     pub(super) fn for_callers(&self) -> Vec<Step> {
-        self.for_changed(["client/ca.pem", "operator/ca.pem", "temporal/ca.pem"].into_iter())
+        self.for_changed(
+            [
+                "client/ca.pem",
+                "gateway/ca.pem",
+                "operator/ca.pem",
+                "temporal/ca.pem",
+            ]
+            .into_iter(),
+        )
     }
 
     fn for_changed<'p>(&self, paths: impl Iterator<Item = &'p str>) -> Vec<Step> {
@@ -122,6 +130,12 @@ impl<'a> Steps<'a> {
                     "replace any copies of {path} and {}, also in browsers",
                     self.directory.shown(PROFILES)
                 ),
+                (GATEWAY, "start.sh") if self.description.gateway.is_some() => {
+                    format!("copy {path} to each gateway, and start or restart one at a time")
+                }
+                (GATEWAY, _) if self.description.gateway.is_some() => {
+                    format!("copy {path} to each gateway; no restart is needed")
+                }
                 (BALANCER, _) => format!("copy {path} to the balancer, and reload HAProxy"),
                 (WITNESS, "start.sh") => {
                     format!("copy {path} to its host, and restart it while the sites are running")

@@ -38,6 +38,7 @@ impl Description {
             "a pair for Helm cannot have a balancer or [temporal]"
         );
         self.balancer.iter().try_for_each(|host| check_host(host))?;
+        self.gateway.iter().try_for_each(|host| check_host(host))?;
         self.witness.iter().try_for_each(|host| check_host(host))?;
         self.etcd
             .iter()
@@ -133,8 +134,13 @@ impl Description {
 
     /// A certificate identifies a cluster by a DNS name, so no other certificate may have that name.
     fn check_identity(&self, cluster: &str) -> anyhow::Result<()> {
+        ensure!(
+            self.gateway.is_none() || cluster != "gateway",
+            "a pair with a gateway cannot have a cluster of that name"
+        );
         let others = self.sites.iter().filter(|site| site.name != cluster);
         let mut hosts = Vec::from_iter(others.flat_map(|site| self.certificate_hosts(site)));
+        hosts.extend(self.gateway.clone());
         hosts.extend(
             self.witness_members()
                 .iter()

@@ -21,6 +21,7 @@ impl Display for Description {
         if !self.etcd.is_empty() {
             writeln!(f, "etcd = {}", json!(self.etcd))?;
         }
+        optional(f, "gateway", self.gateway.as_ref())?;
         optional(f, "balancer", self.balancer.as_ref())?;
         if self.helm {
             writeln!(f, "helm = true")?;

@@ -24,3 +24,4 @@ server:
     peer: { secretName: @name@-peer-tls, revocationList: true }
     internode: { secretName: @name@-internode-tls }
   dynamicConfig: { @settings@ }
+@gateway@
