@@ -19,8 +19,8 @@ pub(crate) struct Upstream {
 
 /// An attempt without a response for the client. The status has the code UNAVAILABLE.
 pub(crate) enum Failure {
-    /// The call has had no effect, so any call may be sent again.
-    NotApplied(Status),
+    /// The call has not left the gateway, so any call may be sent again.
+    NotSent(Status),
     /// The call may have had its effect, or may still have it.
     Unknown(Status),
 }
@@ -34,7 +34,7 @@ impl Upstream {
         let lease = self
             .channels
             .lease(self.address.clone(), Traffic::Forwarded)
-            .map_err(Failure::NotApplied)?;
+            .map_err(Failure::NotSent)?;
         let response = {
             let mut channel = lease.channel();
             channel
@@ -79,7 +79,7 @@ impl Upstream {
         ));
         let mut causes = std::iter::successors(Some(error), |&error| error.source());
         if causes.any(|cause| cause.is::<ConnectError>()) {
-            Failure::NotApplied(status)
+            Failure::NotSent(status)
         } else {
             Failure::Unknown(status)
         }
@@ -94,7 +94,8 @@ fn check_final(status: Status) -> Result<(), Failure> {
         Code::FailedPrecondition
             if status::decode_detail::<NamespaceNotActiveFailure>(&status).is_some() =>
         {
-            Err(Failure::NotApplied(Status::unavailable(status.message())))
+            // This proves nothing either: an update can be accepted before its namespace moves.
+            Err(Failure::Unknown(Status::unavailable(status.message())))
         }
         _ => Ok(()),
     }

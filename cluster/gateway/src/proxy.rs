@@ -1,6 +1,6 @@
 //! Carries a call to its response: routes it, holds it while no cluster can serve it, and repeats it.
 //!
-//! A write that a cluster could apply twice is sent again only if it has certainly had no effect.
+//! A write that a cluster could apply twice reaches a cluster at most once.
 
 use std::{future::pending, time::Duration};
 
@@ -245,7 +245,7 @@ impl Proxy {
     fn no_cluster(&self, failed: Option<Failed>) -> Status {
         self.metrics.no_cluster.inc();
         match failed.map(|failed| failed.failure) {
-            Some(Failure::NotApplied(status) | Failure::Unknown(status)) => status,
+            Some(Failure::NotSent(status) | Failure::Unknown(status)) => status,
             None => Status::unavailable(format!(
                 "the gateway reaches no cluster that can serve the call: {}",
                 *self.routes.borrow()

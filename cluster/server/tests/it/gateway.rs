@@ -399,3 +399,23 @@ async fn a_wrong_address_or_an_oversized_request_fails_with_its_cause() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn an_update_without_an_id_is_not_repeated_when_its_namespace_moves() {
+    let sites = Sites::start(|_| ()).await;
+    let mut request = api::UpdateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: workflow(),
+        ..Default::default()
+    };
+    let update = request.request.insert(Default::default());
+    update.meta = Some(Default::default());
+    update.input.insert(Default::default()).name = "pay".into();
+    let mut client = sites.gateway.client();
+    let call = tokio::spawn(async move { client.update_workflow_execution(request).await });
+    sites.gateway.until_metric("open_calls 1").await;
+    expect(&sites.west, 0, "namespace switchover --to east").await;
+
+    assert_eq!(call.await.unwrap().unwrap_err().code(), Code::Unavailable);
+    sites.gateway.until_metric("repeats_total 0").await;
+}
