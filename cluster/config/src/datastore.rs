@@ -212,6 +212,7 @@ fn server(
         password_source,
         database: sql.database_name.clone(),
         pool_size: sql.max_conns.filter(|size| *size > 0).unwrap_or(10),
+        is_pool_automatic: sql.max_conns.is_none_or(|size| size == 0),
         connection_lifetime: lifetime(sql).filter(|lifetime| !lifetime.is_zero()),
         ..Default::default()
     };

@@ -135,7 +135,8 @@ pub struct Sql {
     /// Command that prints the password, instead of `password`. It runs when the configuration is
     /// loaded, and for new connections.
     pub password_command: Option<PasswordCommand>,
-    /// Maximum number of connections to the server per process. 0 means the default.
+    /// Maximum number of connections to the server per process. If it is unset or 0, a history host
+    /// with many cores takes more than the default.
     pub max_conns: Option<u32>,
     /// TLS for database connections.
     pub tls: Option<DatabaseTls>,

@@ -15,6 +15,7 @@ use crate::config::{CassandraConfig, DatastoreConfig, NodeConfig, VisibilityConf
 #[cfg_attr(not(feature = "cassandra"), path = "datastore/without_cassandra.rs")]
 mod cassandra;
 mod elasticsearch;
+pub(crate) mod pool_size;
 pub(crate) mod visibility;
 
 /// An operation on a datastore's schema.

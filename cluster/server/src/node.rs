@@ -101,7 +101,7 @@ impl Node {
     pub(crate) async fn start_with_witness(
         env: Env,
         store: NodeStore,
-        config: NodeConfig,
+        mut config: NodeConfig,
         roles: &BTreeSet<Role>,
         witness: Option<SocketAddr>,
     ) -> anyhow::Result<Self> {
@@ -109,6 +109,9 @@ impl Node {
             !roles.is_empty(),
             "no service to run; specify at least one of frontend, history, matching, worker"
         );
+        if matches!(store, NodeStore::Configured) && roles.contains(&Role::History) {
+            crate::datastore::pool_size::follow_cores(&mut config.datastore).await;
+        }
         let tasks = Tasks::new(config.cluster.name.clone());
         match Self::start_in(env, store, &config, roles, witness, &tasks).await {
             Ok(node) => {

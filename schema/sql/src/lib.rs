@@ -119,6 +119,16 @@ pub async fn members(options: &Options) -> Result<Vec<MemberRecord>, StoreError>
     }
 }
 
+/// Returns how many connections the server allows this user. An embedded database has no limit.
+pub async fn connection_limit(options: &Options) -> Result<Option<u32>, StoreError> {
+    let limit = match &options.plugin {
+        Plugin::Sqlite(_) => return Ok(None),
+        Plugin::Postgres(postgres) => postgres::connection_limit(postgres).await?,
+        Plugin::MySql(mysql) => mysql::connection_limit(mysql).await?,
+    };
+    Ok(u32::try_from(limit).ok())
+}
+
 /// Writes what an embedded database keeps in its log into its main file, which then holds everything. For when nothing
 /// writes any more: the end of a server. Other databases do this by themselves.
 pub async fn checkpoint(options: &Options) -> Result<(), StoreError> {

@@ -173,6 +173,17 @@ pub(crate) async fn members(options: &ServerOptions) -> Result<Vec<MemberRecord>
     }
 }
 
+pub(crate) async fn connection_limit(options: &ServerOptions) -> Result<i64, StoreError> {
+    const LIMIT: &str = "SELECT CAST(LEAST(@@max_connections,
+        COALESCE(NULLIF(@@max_user_connections, 0), @@max_connections)) AS SIGNED)";
+    let db = Database::connect(&Server::new(options), Purpose::Inspection).await?;
+    let mut conn = db.take().await?;
+    sqlx::query_scalar(LIMIT)
+        .fetch_one(&mut conn)
+        .await
+        .map_err(fail)
+}
+
 impl Backend {
     /// Commits a real write, which also fails if the server is read-only or its disk is full.
     async fn check_health(&self) -> Result<(), StoreError> {

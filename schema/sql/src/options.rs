@@ -60,6 +60,8 @@ pub struct ServerOptions {
     pub database: String,
     /// Most connections.
     pub pool_size: u32,
+    /// Whether the operator has left `pool_size` open, so that a large host may raise it.
+    pub is_pool_automatic: bool,
     /// The age after which a connection is not used again.
     pub connection_lifetime: Option<Duration>,
     /// Encryption.
@@ -195,6 +197,7 @@ impl Default for ServerOptions {
             password: String::new(),
             database: String::new(),
             pool_size: 10,
+            is_pool_automatic: false,
             tls: ServerTls::default(),
             settings: Vec::new(),
         }

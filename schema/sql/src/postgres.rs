@@ -200,6 +200,20 @@ pub(crate) async fn members(options: &Options) -> Result<Vec<MemberRecord>, Stor
     cluster::read_members(&mut conn).await
 }
 
+pub(crate) async fn connection_limit(options: &Options) -> Result<i64, StoreError> {
+    const LIMIT: &str = "SELECT least(
+        current_setting('max_connections')::BIGINT,
+        (SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user),
+        (SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))";
+    let db =
+        Database::connect(&Server::new(options)?, Purpose::Inspection, &Arc::default()).await?;
+    let mut conn = db.read().await?;
+    sqlx::query_scalar(LIMIT)
+        .fetch_one(&mut *conn)
+        .await
+        .map_err(fail)
+}
+
 /// Where the server counts its log.
 pub(crate) struct WalSource(Database);
 

@@ -293,7 +293,7 @@ fn shards_options(config: &NodeConfig, context: &NodeContext) -> ShardsOptions {
         ..Default::default()
     };
     if !context.env.is_simulated {
-        return context.memory.shards(options);
+        return parallelism::with_task_limits(context.memory.shards(options), &context.settings);
     }
     // A simulated benchmark sets the lanes, and needs the sizes of production.
     match context.settings.get(&cluster_shard::COMMIT_LANES) {

@@ -22,6 +22,7 @@ async fn postgres_connections() {
     a_direct_commit_is_one_round_trip(&old).await;
     lists_end_with_their_callers_and_block_nothing_else(&old).await;
     max_conns_is_never_exceeded(&old).await;
+    the_lowest_connection_limit_is_reported(&old).await;
     old_connections_are_replaced(&old).await;
     a_connection_closed_while_idle_fails_no_call(&old).await;
     a_rotated_password_is_read_again(&old).await;
@@ -243,6 +244,14 @@ async fn lists_end_with_their_callers_and_block_nothing_else(server: &Server) {
     if server.value::<i32>("postgres", version).await >= 140_000 {
         eventually("the counts are cancelled", async || waiting().await == 0).await;
     }
+}
+
+async fn the_lowest_connection_limit_is_reported(server: &Server) {
+    server
+        .run("postgres", "CREATE DATABASE few CONNECTION LIMIT 17")
+        .await;
+    let limit = schema_sql::connection_limit(&server.options("few")).await;
+    assert_eq!(limit.expect("limit"), Some(17));
 }
 
 async fn max_conns_is_never_exceeded(server: &Server) {

@@ -25,6 +25,7 @@ async fn conforms_and_survives_failures() {
     data::history_deletions_take_two_round_trips(&server).await;
     data::racing_visibility_writers_leave_the_newest_attributes(&server).await;
     data::old_tombstones_expire(&server).await;
+    login::the_lowest_connection_limit_is_reported(&server).await;
     login::tls_verifies_both_sides(&server).await;
     login::a_changed_password_is_read_again(&server).await;
     failures::a_lost_response_is_an_unknown_outcome(&server).await;

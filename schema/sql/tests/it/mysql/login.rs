@@ -78,3 +78,15 @@ pub(super) async fn a_changed_password_is_read_again(server: &Mysqld) {
     })
     .await;
 }
+
+pub(super) async fn the_lowest_connection_limit_is_reported(server: &Mysqld) {
+    server.empty_store().await;
+    server
+        .run("ALTER USER meridian@localhost WITH MAX_USER_CONNECTIONS 97")
+        .await;
+    let limit = schema_sql::connection_limit(&server.options(|_| ())).await;
+    assert_eq!(limit.expect("limit"), Some(97));
+    server
+        .run("ALTER USER meridian@localhost WITH MAX_USER_CONNECTIONS 0")
+        .await;
+}
