@@ -40,6 +40,12 @@ pub trait FailoverHooks: Send + Sync {
     ) -> Result<UpdateNamespaceResponse, Status>;
 }
 
+pub(crate) fn is_sticky_poll(request: &dyn Any) -> bool {
+    let poll = request.downcast_ref::<PollWorkflowTaskQueueRequest>();
+    let queue = poll.and_then(|poll| poll.task_queue.as_ref());
+    queue.is_some_and(|queue| queue.kind() == TaskQueueKind::Sticky)
+}
+
 /// Returns the queue that `request` polls, unless the queue belongs to a single worker.
 pub(crate) fn polled_queue(
     request: &dyn Any,

@@ -76,6 +76,11 @@ impl RedirectionHeaders {
 }
 
 impl ForwardingPolicy {
+    /// Whether workers can use a standby for this namespace, under the current settings.
+    pub fn forwards_all(self, settings: &Settings, namespace: &str) -> bool {
+        self.allows(Forwarded::All, settings, namespace)
+    }
+
     /// Whether an RPC on this namespace may be passed on at all.
     pub(crate) fn allows(self, kind: Forwarded, settings: &Settings, namespace: &str) -> bool {
         if kind == Forwarded::Never

@@ -8,8 +8,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use cluster_config::RedirectionPolicy;
+use cluster_frontend::ForwardingPolicy;
 use cluster_membership::{Membership, Role};
+use cluster_runtime::Settings;
 use http::StatusCode;
 use namespaces::{HostView, Namespace, Registry, WriteRight};
 use proto_ids::ClusterName;
@@ -28,7 +29,8 @@ pub(crate) struct ActiveHealth {
 struct Frontend {
     monitor: Monitor,
     membership: Membership,
-    redirection: RedirectionPolicy,
+    policy: ForwardingPolicy,
+    settings: Settings,
 }
 
 impl ActiveHealth {
@@ -42,12 +44,14 @@ impl ActiveHealth {
         &self,
         monitor: Monitor,
         membership: Membership,
-        redirection: RedirectionPolicy,
+        policy: ForwardingPolicy,
+        settings: Settings,
     ) {
         self.frontend.get_or_init(|| Frontend {
             monitor,
             membership,
-            redirection,
+            policy,
+            settings,
         });
     }
 
@@ -85,8 +89,11 @@ impl ActiveHealth {
 
     fn standby_role(&self, namespace: &Arc<Namespace>) -> (StatusCode, &'static str) {
         // Workers would receive no tasks from a standby that does not forward their polls.
-        let forwards_all =
-            |frontend: &&Frontend| frontend.redirection == RedirectionPolicy::AllApisForwarding;
+        let forwards_all = |frontend: &&Frontend| {
+            frontend
+                .policy
+                .forwards_all(&frontend.settings, namespace.name.as_str())
+        };
         let Some(frontend) = self.frontend.get().filter(forwards_all) else {
             return (UNAVAILABLE, "the standby does not forward all calls");
         };

@@ -182,7 +182,13 @@ impl Node {
         }
         let running = roles::run(config, roles, &context, &membership, tasks).await?;
         if let Some(monitor) = &running.monitor {
-            active.follow(monitor.clone(), membership.clone(), config.redirection);
+            let policy = roles::forwarding_policy(config);
+            active.follow(
+                monitor.clone(),
+                membership.clone(),
+                policy,
+                context.settings.clone(),
+            );
         }
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());

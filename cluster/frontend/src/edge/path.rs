@@ -25,7 +25,11 @@ use super::{
     rpc::{Ended, ErasedAnswer, ErasedCall, priority_of},
 };
 use crate::{
-    failover_hooks::polled_queue, frontend::Host, limits, quota::Permit, redirect, refusal,
+    failover_hooks::{is_sticky_poll, polled_queue},
+    frontend::Host,
+    limits,
+    quota::Permit,
+    redirect, refusal,
 };
 
 /// Kept back from the caller's deadline, so that a refusal still reaches it.
@@ -109,12 +113,18 @@ impl Host {
             legacy_calls::check(row, &namespace)?;
         }
         let _poll = self.register_poll(incoming, rpc, &namespace);
+        let first_version = namespace.failover_version;
         let mut named_active: Option<ClusterName> = None;
         loop {
             if must_wait(row, &namespace, &current) {
                 self.wait_for_handover(&namespace, retry_until).await?;
             }
             namespace = self.newest(namespace);
+            // The new cluster puts tasks on the normal queue. A worker whose polls all waited on its
+            // sticky queue would take none of them for a minute.
+            if namespace.failover_version != first_version && is_sticky_poll(rpc.message()) {
+                return Ok(rpc.nothing());
+            }
             let active = redirect::elsewhere(&namespace, &current).cloned();
             let target = named_active.take().or(active).filter(|_| may_forward);
             if let Some(window) = namespace.reconnect_window(&current) {
@@ -245,9 +255,13 @@ impl Host {
             Err(refused) => return Ended::Answered(Err(refused)),
         };
         if long_poll == LongPoll::No {
+            // A query would wait here until its deadline, for workers that have moved.
+            let follows =
+                may_forward && row.access == Access::ReadOnly && row.quota == QuotaClass::Long;
             return tokio::select! {
                 biased;
                 answered = rpc.serve(self, call, is_last) => Ended::Answered(answered),
+                () = self.moved(&call.namespace), if follows => Ended::Moved,
                 ended = self.abandon_at_stop(row) => ended,
             };
         }

@@ -285,6 +285,14 @@ fn history(
     running.shards = Some(shards);
 }
 
+pub(super) fn forwarding_policy(config: &NodeConfig) -> ForwardingPolicy {
+    match config.redirection {
+        RedirectionPolicy::Noop => ForwardingPolicy::Noop,
+        RedirectionPolicy::SelectedApisForwarding => ForwardingPolicy::Selected,
+        RedirectionPolicy::AllApisForwarding => ForwardingPolicy::All,
+    }
+}
+
 fn shards_options(config: &NodeConfig, context: &NodeContext) -> ShardsOptions {
     let options = ShardsOptions {
         shard_count: context.clusters.current().shard_count,
@@ -451,11 +459,7 @@ fn frontend(
             })),
         },
         failover_hooks: failover.clone(),
-        policy: match config.redirection {
-            RedirectionPolicy::Noop => ForwardingPolicy::Noop,
-            RedirectionPolicy::SelectedApisForwarding => ForwardingPolicy::Selected,
-            RedirectionPolicy::AllApisForwarding => ForwardingPolicy::All,
-        },
+        policy: forwarding_policy(config),
         is_authorized: context.authorization.is_some(),
         readiness: running.readiness.clone(),
         about: About {

@@ -6,6 +6,7 @@ use cluster_rpc::status;
 use cluster_server::config::RedirectionPolicy;
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution,
+    enums::v1::TaskQueueKind,
     errordetails::v1::{NamespaceNotActiveFailure, NamespaceUnavailableFailure},
     workflowservice::v1 as api,
 };
@@ -252,5 +253,65 @@ async fn a_hand_over_looks_like_latency() {
         east.pull(&west).await;
     });
     assert_eq!(east.runs().await, [moved]);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_sticky_poll_ends_empty_in_a_failover() {
+    simulate();
+    let (west, east) = pair(|_| ()).await;
+    let mut request = poll_request();
+    let queue = request.task_queue.as_mut().unwrap();
+    queue.set_kind(TaskQueueKind::Sticky);
+    queue.normal_name = std::mem::replace(&mut queue.name, "sticky".into());
+    let mut client = west.workflows();
+    let poll = tokio::spawn(async move {
+        client
+            .poll_workflow_task_queue(within(request, 70_000))
+            .await
+    });
+    west.wait_until_more(BEING_SERVED, 0.0).await;
+
+    let began = Instant::now();
+    east.fail_over_to("east").await;
+    west.pull(&east).await;
+    assert!(
+        poll.await
+            .unwrap()
+            .unwrap()
+            .into_inner()
+            .task_token
+            .is_empty()
+    );
+    assert!(began.elapsed() < Duration::from_secs(5));
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_waiting_query_follows_the_failover() {
+    simulate();
+    let (west, east) = pair(|_| ()).await;
+    let completion = api::RespondWorkflowTaskCompletedRequest {
+        task_token: west.first_task("a").await.task_token,
+        ..Default::default()
+    };
+    let mut client = west.workflows();
+    client
+        .respond_workflow_task_completed(completion)
+        .await
+        .unwrap();
+    let mut request = api::QueryWorkflowRequest {
+        namespace: "orders".into(),
+        ..Default::default()
+    };
+    request.execution.get_or_insert_default().workflow_id = "a".into();
+    request.query.get_or_insert_default().query_type = "state".into();
+    let query = tokio::spawn(async move { client.query_workflow(within(request, 10_000)).await });
+    west.wait_until_more(BEING_SERVED, 0.0).await;
+
+    east.fail_over_to("east").await;
+    west.pull(&east).await;
+    // This pair replicates no runs, so only east can give this response.
+    assert_eq!(query.await.unwrap().unwrap_err().code(), Code::NotFound);
     stop([west, east]).await;
 }
