@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage waits 'Python, Go and Java clients with default retries get no error in switchovers'
+stage alone 'Python, Go and Java clients with default retries get no error in switchovers'
 needs postgres debug python haproxy trial-workers
 
 run() {
