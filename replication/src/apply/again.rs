@@ -42,7 +42,7 @@ use super::{
 /// Bytes of events in one call, below what a peer of Temporal Server takes in one message.
 const CALL_BYTES_MAX: usize = 2 << 20;
 
-/// How many runs of a chain are searched for the retry of a lost signal.
+/// How many runs of a chain are searched for the retry of a lost signal or update.
 const PREDECESSORS_MAX: usize = 100;
 
 impl Applier {
@@ -266,7 +266,7 @@ pub(super) async fn pick(
             // An open run deduplicates by itself. Its successors do not know its requests.
             let has_ended = !run.is_running() && !run.is_displaced();
             let lost = events.into_iter().filter(|event| from.lost(event, &facts));
-            let lost = lost.filter(|event| !(has_ended && run.has_request(event)));
+            let lost = lost.filter(|event| !(has_ended && has_retry(run, event)));
             Reappliable::pick(source, lost, |key| {
                 source != current && run.execution_info.reapplied.contains(key)
             })
@@ -331,7 +331,7 @@ async fn give(
     picked: &Reappliable,
     staged: Option<&[EventBatch]>,
 ) -> Result<bool, ApplyError> {
-    let picked = &without_retried_signals(txn, target, picked).await?;
+    let picked = &without_retried(txn, target, picked).await?;
     if picked.is_empty() {
         return Ok(true);
     }
@@ -376,29 +376,45 @@ async fn give(
     }
 }
 
-/// Marks the signals whose retries have reached a closed `target`, or a run that it continues, and
-/// returns the other events. An open run deduplicates by itself.
-async fn without_retried_signals(
+/// Whether a closed run has taken the same request as `event`, which is from a losing branch.
+fn has_retry(run: &MutableState, event: &HistoryEvent) -> bool {
+    let Some(Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(a)) = &event.attributes
+    else {
+        return run.has_request(event);
+    };
+    // An update that the run has only admitted never reached the workflow's handler.
+    let update = run.updates.get(&a.protocol_instance_id);
+    update.is_some_and(|update| update.accepted_event_id != EventId::default())
+}
+
+/// Marks the signals and updates whose retries have reached a closed `target`, or a run that it
+/// continues, and returns the other events. An open run deduplicates by itself.
+async fn without_retried(
     txn: &mut Txn,
     target: &RunId,
     picked: &Reappliable,
 ) -> Result<Reappliable, ApplyError> {
     let (mut retried, mut others) = (picked.clone(), picked.clone());
     retried.events.clear();
-    let is_signal =
-        |event: &HistoryEvent| event.event_type() == EventType::WorkflowExecutionSignaled;
+    let has_id = |event: &HistoryEvent| {
+        matches!(
+            event.event_type(),
+            EventType::WorkflowExecutionSignaled
+                | EventType::WorkflowExecutionUpdateAdmitted
+                | EventType::WorkflowExecutionUpdateAccepted
+        )
+    };
     let mut run_id = target.clone();
     for _ in 0..PREDECESSORS_MAX {
-        let signals = others.events.iter().filter(|event| is_signal(event));
-        let Some(lost_under) = signals.map(|event| event.version).min() else {
+        let requests = others.events.iter().filter(|event| has_id(event));
+        let Some(lost_under) = requests.map(|event| event.version).min() else {
             break;
         };
         let Some(run) = txn.peek(&run_id).await? else {
             break;
         };
-        let is_retried = |event: &mut HistoryEvent| {
-            !run.is_running() && is_signal(event) && run.has_request(event)
-        };
+        let is_retried =
+            |event: &mut HistoryEvent| !run.is_running() && has_id(event) && has_retry(run, event);
         (retried.events).extend(others.events.extract_if(.., is_retried));
         // A retry is newer than the failover. The source's own requests were checked by `pick`.
         run_id = run.start.continued_run_id.clone();

@@ -2,9 +2,11 @@
 
 use prost::Name;
 use proto_messages::temporal::api::{
+    command::v1::command::Attributes::ContinueAsNewWorkflowExecutionCommandAttributes as ContinueAsNew,
     common::v1::{Payload, Payloads},
     enums::v1::{
-        EventType as E, UpdateAdmittedEventOrigin, UpdateWorkflowExecutionLifecycleStage as Stage,
+        CommandType, EventType as E, UpdateAdmittedEventOrigin,
+        UpdateWorkflowExecutionLifecycleStage as Stage,
     },
     history::v1::history_event::Attributes,
     protocol::v1::{Message, message::SequencingId},
@@ -174,5 +176,45 @@ async fn of_the_losing_sides_updates_those_are_admitted_again_that_the_winner_la
     assert_eq!(admitted(&east).await, [again]);
     east.work("a", completing()).await;
     alike(&west, &east, &["a"]).await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_update_whose_retry_an_earlier_run_accepted_is_not_reapplied() {
+    simulate();
+    let (west, east) = with_idle_run().await;
+    alike(&west, &east, &["a"]).await;
+    west.allow(&east, false, false).await;
+    for update_id in ["same run", "next run", "lost"] {
+        accept(&west, update_id).await;
+    }
+    east.fail_over_to("east").await;
+    for update_id in ["same run", "next run"] {
+        accept(&east, update_id).await;
+        east.signal("a").await;
+        let next = ContinueAsNew(Default::default());
+        east.work(
+            "a",
+            command(CommandType::ContinueAsNewWorkflowExecution, next),
+        )
+        .await;
+        east.work("a", vec![]).await;
+    }
+
+    west.connect(&east).await;
+    let admitted = async || {
+        let events = east.events("a", "").await.into_iter();
+        Vec::from_iter(events.filter_map(|event| match event.attributes? {
+            Attributes::WorkflowExecutionUpdateAdmittedEventAttributes(a) => {
+                Some(a.request?.meta?.update_id)
+            }
+            _ => None,
+        }))
+    };
+    until("the last update is reapplied", async || {
+        admitted().await.contains(&"lost".into())
+    })
+    .await;
+    assert_eq!(admitted().await, ["lost"]);
     stop([west, east]).await;
 }
