@@ -3,13 +3,14 @@
 //! A gateway vouches for one fact: the client has the certificate's key. The cluster verifies the
 //! chain against its own CAs and revocation lists, as it would in a handshake.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use certs::{Issuers, Peer};
+use certs::{Issuers, Peer, ServerTls};
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use proto_ids::maps::HashMap;
+use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;
 use tonic::Status;
 
@@ -33,14 +34,23 @@ pub struct ThroughGateway {
     chain: Option<HeaderValue>,
 }
 
-/// Saves encoding or verifying a chain for every call. It ends with its connection, so a revocation
-/// takes effect as soon as it does for a direct client.
-#[derive(Debug, Default)]
+/// Saves a connection from encoding or verifying a chain for every call.
+#[derive(Debug)]
 pub(crate) struct ChainCache {
     /// In a gateway: the header for the connection's client.
     encoded: OnceLock<Option<HeaderValue>>,
     /// In a frontend: the clients behind the connection's gateway.
-    verified: Mutex<HashMap<HeaderValue, Arc<Peer>>>,
+    verified: Mutex<Verified>,
+    /// The listener's TLS, and the host that the connection has asked it for.
+    tls: ServerTls,
+    host: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct Verified {
+    /// The configuration whose CAs and revocation lists accepted them.
+    under: Weak<ServerConfig>,
+    holders: HashMap<HeaderValue, Arc<Peer>>,
 }
 
 /// Sets the headers of a client's call, replacing any that the client has sent itself.
@@ -87,20 +97,12 @@ impl ThroughGateway {
         else {
             return Ok(None);
         };
-        let mut verified = shown.cache.verified.lock();
-        if let Some(holder) = verified.get(chain) {
-            return Ok(Some(AuthenticatedPeer::client(holder.clone())));
-        }
-        let holder = verify(chain, &shown.issuers).map(Arc::new).ok_or_else(|| {
+        let holder = shown.cache.holder_of(chain).ok_or_else(|| {
             Status::permission_denied(
                 "the gateway has accepted the client certificate, but the cluster does not: it has \
                  expired, is revoked, or is from a CA that the cluster does not trust",
             )
         })?;
-        if CLIENTS_MAX <= verified.len() {
-            verified.clear();
-        }
-        verified.insert(chain.clone(), holder.clone());
         Ok(Some(AuthenticatedPeer::client(holder)))
     }
 
@@ -114,6 +116,34 @@ impl ThroughGateway {
             "the cluster requires a client certificate, and the gateway has received none; start \
              the gateway with --client-ca",
         ))
+    }
+}
+
+impl ChainCache {
+    pub(crate) fn new(tls: ServerTls, host: Option<&str>) -> Self {
+        Self {
+            encoded: OnceLock::new(),
+            verified: Mutex::default(),
+            tls,
+            host: host.map(str::to_owned),
+        }
+    }
+
+    fn holder_of(&self, chain: &HeaderValue) -> Option<Arc<Peer>> {
+        // Not the CAs of the gateway's handshake: its connection outlasts a new CA or a revocation.
+        let (config, trusted) = self.tls.config_for(self.host.as_deref())?;
+        let mut verified = self.verified.lock();
+        if verified.under.as_ptr() != Arc::as_ptr(&config) || CLIENTS_MAX <= verified.holders.len()
+        {
+            verified.under = Arc::downgrade(&config);
+            verified.holders.clear();
+        }
+        if let Some(holder) = verified.holders.get(chain) {
+            return Some(holder.clone());
+        }
+        let holder = Arc::new(verify(chain, &trusted)?);
+        verified.holders.insert(chain.clone(), holder.clone());
+        Some(holder)
     }
 }
 

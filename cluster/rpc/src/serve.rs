@@ -57,7 +57,7 @@ pub(crate) struct Stopping(pub(crate) CancellationToken);
 #[derive(Clone, Debug)]
 pub(crate) struct ShownCertificates {
     pub(crate) chain: Arc<[CertificateDer<'static>]>,
-    pub(crate) issuers: certs::Issuers,
+    issuers: certs::Issuers,
     pub(crate) cache: Arc<ChainCache>,
 }
 

@@ -37,7 +37,7 @@ use super::{
     paced::Paced,
     plain,
 };
-use crate::{deadline, multiplex};
+use crate::{deadline, gateway::ChainCache, multiplex};
 
 /// Enough for the first bytes of a client; whatever reads more goes around it.
 const FIRST_BYTES: usize = 64;
@@ -81,7 +81,10 @@ impl Served {
                 let shown = shown.map(|chain| ShownCertificates {
                     chain: chain.into(),
                     issuers,
-                    cache: Arc::default(),
+                    cache: Arc::new(ChainCache::new(
+                        tls.clone(),
+                        secured.get_ref().1.server_name(),
+                    )),
                 });
                 self.calls(Box::new(secured), peer, shown, &options).await
             }
