@@ -220,7 +220,7 @@ class Lifecycle:
         self.require_rejected(old, "client", "operator", "east")
         shutil.copytree(self.pair, old, dirs_exist_ok=True)
         with self.job(page), self.no_call_fails():
-            page.run("Revoke a certificate")
+            assert "in this order:\n  operator:" in page.run("Revoke a certificate")
         self.require_rejected(old, "operator")
 
     def require_phase_waits_for(self, host: str, old_file: Path, folder: str) -> None:

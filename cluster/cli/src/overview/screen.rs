@@ -38,7 +38,7 @@ fn headline(report: &Report) -> String {
     let of_all = format!("of {}", counted(total, "replicated namespace"));
     match (total, exposed) {
         _ if report.namespaces.is_empty() => {
-            "NO NAMESPACES  if this cluster was rebuilt, connect it to its peer again".to_owned()
+            "NO NAMESPACES  if this cluster was rebuilt, run `meridian pair apply`, or connect it to its peer again".to_owned()
         }
         (0, _) => "NOT REPLICATED  no namespace has a standby".to_owned(),
         (_, 0) => format!("PROTECTED  {total} {of_all}"),
@@ -151,9 +151,16 @@ fn gateway_rows(clusters: &[Cluster]) -> Vec<Vec<String>> {
         let reached = Vec::from_iter(reached.map(|cluster| cluster.name.as_str()));
         by_clusters.entry(reached).or_default().push(name.as_str());
     }
+    let reporting = clusters
+        .iter()
+        .filter(|cluster| cluster.error.is_none())
+        .count();
     let rows = by_clusters.into_iter().map(|(reached, names)| {
         let state = if reached.len() == clusters.len() {
             "connected".to_owned()
+        } else if reached.len() == reporting {
+            // Nothing is known about its connections to the silent clusters.
+            format!("connected to {}", reached.join(", "))
         } else {
             format!("only to {}", reached.join(", "))
         };

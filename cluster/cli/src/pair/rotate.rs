@@ -64,7 +64,7 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
             tell!(
                 "the next phase has not begun, because the files of this one are not in use everywhere"
             );
-            return rotation.conclude(steps);
+            return rotation.conclude(steps, None);
         }
         rotation.authorities.advance()?;
     } else if args.ca {
@@ -90,7 +90,7 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
     rotation.write_files()?;
     let observed = rotation.sites().observe().await;
     let steps = rotation.steps()?.outstanding(&observed);
-    rotation.conclude(steps)
+    rotation.conclude(steps, args.revoke.as_deref())
 }
 
 impl<'a> Rotation<'a> {
@@ -139,7 +139,7 @@ impl<'a> Rotation<'a> {
         }
     }
 
-    fn conclude(mut self, mut steps: Vec<Step>) -> anyhow::Result<ExitCode> {
+    fn conclude(mut self, mut steps: Vec<Step>, revoked: Option<&str>) -> anyhow::Result<ExitCode> {
         let phase = self.authorities.phase();
         let next = if phase == Phase::Settled {
             // A step that copies the witness's folder also delivers its revocation list.
@@ -169,6 +169,8 @@ impl<'a> Rotation<'a> {
             };
             steps.push(Step::new("ca", text));
         }
+        // The others reject the revoked certificate as soon as they have their files.
+        steps.sort_by_key(|step| Some(step.target.as_str()) != revoked);
         self.report.steps = steps;
         self.report
             .conclude(self.directory.command(next), self.args.output)

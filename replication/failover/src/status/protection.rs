@@ -73,10 +73,24 @@ fn is_sound(readiness: &Readiness) -> bool {
 }
 
 /// The remedies of readiness address an operator who wants to move the namespace.
-fn remedy(readiness: &Readiness) -> String {
+fn remedy(readiness: &Readiness, automatic: Option<&AutomaticFailover>) -> String {
+    // A cluster that reaches the witness is armed or alone, or knows that it was deposed.
+    let may_be_deposed = automatic.is_some_and(|one| {
+        one.state() == AutomaticState::NotArmed && one.standby_cluster == readiness.standby_cluster
+    });
     match readiness.state() {
+        ReadinessState::StandbyDown if may_be_deposed => format!(
+            "Writes wait until {0} confirms them. Run `meridian status` there: if this cluster \
+             is cut off, {0} may have taken over. Otherwise restore {0} and the witness",
+            readiness.standby_cluster
+        ),
+        ReadinessState::ActiveDown => format!(
+            "First run `meridian status` at {}, which may still be serving. {}",
+            readiness.active_cluster, readiness.remedy
+        ),
         ReadinessState::StandbyDown | ReadinessState::StandbyFailing => format!(
-            "Check {}, its database and the link to it. If it was rebuilt, connect the clusters again",
+            "Check {}, its database and the link to it. If it was rebuilt, run `meridian pair \
+             apply`, or connect the clusters again",
             readiness.standby_cluster
         ),
         _ => readiness.remedy.clone(),
@@ -95,7 +109,7 @@ fn reason(
         .min_by_key(|verdict| (is_sound(verdict), verdict.state()));
     let of_worst = worst.map(|verdict| Reason {
         cause: verdict.cause.clone(),
-        remedy: remedy(verdict),
+        remedy: remedy(verdict, automatic),
     });
     if worst.is_some_and(|verdict| !is_sound(verdict)) {
         return of_worst;
