@@ -38,8 +38,6 @@ FAULTS: dict[str, type[Automatic]] = {"kill": Killed, "freeze": Frozen, "partiti
 # Few shards keep restarts and switchovers cheap.
 SHARDS = 4
 WORKER_CACHE_SIZE = 100
-# With the default of two, a worker polls its normal queue once at a time, and falls behind after a fault.
-WORKER_POLLERS = 8
 # A balancer reacts to a switchover only after its next checks.
 REACTION_SECONDS = 1
 
@@ -158,7 +156,7 @@ async def run_rounds(arguments: argparse.Namespace, binary: Path, folder: Path) 
             deployment.address = deployment.active.address
         (folder / "gates").mkdir()
         for name in namespaces:
-            variables = {"NAMESPACE": name, "POLLERS": str(WORKER_POLLERS)}
+            variables = {"NAMESPACE": name}
             deployment.spawn(f"worker-{name}", [*worker, deployment.address, "certs", "gates", TASK_QUEUE, str(WORKER_CACHE_SIZE)], variables)
         clients = [await StockClient.start(deployment, sdk, program) for sdk, program in programs.items()]
         load = StockLoad(clients, namespaces, stack.enter_context((folder / "calls.jsonl").open("w")))

@@ -1,7 +1,7 @@
 // The trial's worker on the Go SDK. docs/internals/application-trial.md specifies the workflow.
 //
 // Arguments: address, certificate folder, gate folder, task queue, workflow cache size.
-// The variable NAMESPACE replaces the namespace "orders", and POLLERS the SDK's number of workflow pollers.
+// The variable NAMESPACE replaces the namespace "orders".
 package main
 
 import (
@@ -131,8 +131,7 @@ func main() {
 	temporal := must(client.Dial(client.Options{HostPort: address, Namespace: namespace, ConnectionOptions: connection}))
 
 	worker.SetStickyWorkflowCacheSize(must(strconv.Atoi(cacheSize)))
-	pollers := must(strconv.Atoi(cmp.Or(os.Getenv("POLLERS"), "0")))
-	accounts := worker.New(temporal, taskQueue, worker.Options{MaxConcurrentWorkflowTaskPollers: pollers})
+	accounts := worker.New(temporal, taskQueue, worker.Options{})
 	accounts.RegisterWorkflow(Account)
 	for _, kind := range []string{"charge", "refund", "local"} {
 		accounts.RegisterActivityWithOptions(newActivity(gates, kind), activity.RegisterOptions{Name: kind})
