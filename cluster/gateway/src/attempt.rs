@@ -6,7 +6,9 @@ use cluster_rpc::{Channels, INTERNAL_MESSAGE_BYTES_MAX, Traffic, channel::Addres
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use prometheus::IntCounter;
-use proto_messages::temporal::api::errordetails::v1::NamespaceNotActiveFailure;
+use proto_messages::temporal::api::errordetails::v1::{
+    NamespaceNotActiveFailure, NamespaceNotFoundFailure,
+};
 use tonic::{Code, ConnectError, Status, body::Body, transport::channel::ResponseFuture};
 use tower::{Service, ServiceExt};
 
@@ -84,6 +86,14 @@ impl Upstream {
             Failure::Unknown(status)
         }
     }
+}
+
+/// Whether a cluster that knows neither the namespace nor its peers would give this response.
+pub(crate) fn rejects_namespace(response: &Response<Body>) -> bool {
+    Status::from_header_map(response.headers()).is_some_and(|status| {
+        status.code() == Code::PermissionDenied
+            || status::decode_detail::<NamespaceNotFoundFailure>(&status).is_some()
+    })
 }
 
 /// Fails if another attempt could have a better result.

@@ -3,11 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway};
+use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway, guard::is_guarded};
 use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
+use prost::Message;
+use proto_messages::temporal::api::{
+    enums::v1::UpdateWorkflowExecutionLifecycleStage,
+    workflowservice::v1::{
+        ExecuteMultiOperationRequest, execute_multi_operation_request::operation::Operation,
+    },
+};
 use tokio::time::Instant;
-use tonic::{Status, body::Body};
+use tonic::{Code, Status, body::Body};
 
 use crate::{
     methods::{Kind, Method},
@@ -20,6 +27,7 @@ const OVERHEAD_BYTES: usize = 12 * 1024;
 /// `grpc-timeout` has room for eight digits.
 const TIMEOUT_MS_MAX: u128 = 99_999_999;
 
+#[derive(Clone)]
 pub(crate) struct Call {
     pub subject: Subject,
     pub kind: Kind,
@@ -37,13 +45,7 @@ impl Call {
     ) -> Result<Self, Status> {
         let (mut head, body) = request.into_parts();
         let deadline = deadline::timeout_in(&head.headers).map(|timeout| Instant::now() + timeout);
-        let method = Method::at(head.uri.path()).ok_or_else(|| {
-            Status::unimplemented(format!(
-                "this address is a gateway for clients and workers, and does not serve {}; \
-                 connect to a cluster instead",
-                head.uri.path()
-            ))
-        })?;
+        let method = Method::at(head.uri.path()).ok_or_else(|| not_served(head.uri.path()))?;
         let body = read_body(body).await?;
         // A malformed request goes to any cluster, which rejects it in the words that SDKs expect.
         let message = wire::message(&body).unwrap_or_default();
@@ -72,6 +74,25 @@ impl Call {
         OVERHEAD_BYTES + headers.sum::<usize>() + subject + self.body.len()
     }
 
+    /// Returns this update-with-start, changed to wait only until the update is accepted. The SDK
+    /// then polls for the result, as it does when the cluster's own wait has ended.
+    pub(crate) fn until_accepted(&self) -> Option<Self> {
+        let mut request =
+            ExecuteMultiOperationRequest::decode(&*wire::message(&self.body)?).ok()?;
+        for one in &mut request.operations {
+            if let Some(Operation::UpdateWorkflow(update)) = &mut one.operation {
+                update
+                    .wait_policy
+                    .get_or_insert_default()
+                    .set_lifecycle_stage(UpdateWorkflowExecutionLifecycleStage::Accepted);
+            }
+        }
+        let mut call = self.clone();
+        call.body = wire::body(&request).into();
+        call.headers.remove(http::header::CONTENT_LENGTH);
+        Some(call)
+    }
+
     /// Builds the request of one attempt. It ends at the client's deadline, or after `limit`.
     pub(crate) fn request(&self, target: &Target, limit: Option<Duration>) -> Request<Body> {
         let mut headers = self.headers.clone();
@@ -97,6 +118,20 @@ impl Call {
         *request.headers_mut() = headers;
         request
     }
+}
+
+fn not_served(path: &str) -> Status {
+    // Operator commands would take UNIMPLEMENTED for the response of an older server.
+    let code = if is_guarded(path) {
+        Code::PermissionDenied
+    } else {
+        Code::Unimplemented
+    };
+    let text = format!(
+        "this address is a gateway for clients and workers, and does not serve {path}; connect to \
+         a cluster instead"
+    );
+    Status::new(code, text)
 }
 
 /// Copies the bytes, because a slice would keep the connection's whole read buffer alive.

@@ -25,9 +25,7 @@ pub(crate) fn respond(path: &str, proxy: &Proxy, metrics: &Metrics) -> Response<
 /// One cluster is enough, because a gateway is needed most while the other is down.
 fn readiness(proxy: &Proxy) -> Response<Full<Bytes>> {
     let routes = proxy.routes.borrow();
-    let (status, verdict) = if proxy.stopping.is_cancelled() {
-        (StatusCode::SERVICE_UNAVAILABLE, "stopping")
-    } else if routes.is_any_up() {
+    let (status, verdict) = if routes.is_any_up() {
         (StatusCode::OK, "ready")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "no cluster responds")

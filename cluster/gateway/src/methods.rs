@@ -28,6 +28,12 @@ pub(crate) enum Kind {
     Repeatable,
     /// A wait for new events. It is sent again, because an empty response would end the history.
     HistoryPoll,
+    /// An update with its id. It is sent again, by the SDK if the gateway is stopping.
+    Update,
+    /// An update-with-start that has its ids. It is sent again.
+    UpdateWithStart,
+    /// It is sent again, by the SDK if the gateway is stopping.
+    Query,
     /// A wait for an update's result. It gets an empty response, so that the SDK polls again with a
     /// new deadline: a cluster does not shorten this wait to fit the rest of the old one.
     UpdatePoll,
@@ -46,6 +52,11 @@ pub(crate) struct Method {
 }
 
 impl Kind {
+    /// Whether it waits for an event or a worker, and could therefore prolong a drain.
+    pub(crate) fn is_long(self) -> bool {
+        !matches!(self, Self::AtMostOnce | Self::Repeatable)
+    }
+
     /// Whether an empty response makes the SDK call again.
     pub(crate) fn may_end_empty(self) -> bool {
         matches!(self, Self::TaskPoll | Self::UpdatePoll)
@@ -61,6 +72,9 @@ impl Method {
         let kind = match row.repeat {
             Repeat::Never => Kind::AtMostOnce,
             _ if row.long_poll == LongPoll::Task => Kind::TaskPoll,
+            _ if row.name == "UpdateWorkflowExecution" => Kind::Update,
+            _ if row.name == "ExecuteMultiOperation" => Kind::UpdateWithStart,
+            _ if row.name == "QueryWorkflow" => Kind::Query,
             _ if row.name == "PollWorkflowExecutionUpdate" => Kind::UpdatePoll,
             Repeat::Always | Repeat::WithIds(_) => Kind::Repeatable,
         };
@@ -192,7 +206,7 @@ mod tests {
             };
             method("ExecuteMultiOperation").kind(&request.encode_to_vec())
         };
-        assert_eq!(kind("start", "update"), Kind::Repeatable);
+        assert_eq!(kind("start", "update"), Kind::UpdateWithStart);
         assert_eq!(kind("", "update"), Kind::AtMostOnce);
         assert_eq!(kind("start", ""), Kind::AtMostOnce);
     }

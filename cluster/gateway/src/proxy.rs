@@ -9,15 +9,21 @@ use cluster_rpc::status;
 use cluster_runtime::{CancellationToken, retry::Policy};
 use http::{HeaderMap, HeaderValue, Request, Response, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
-use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
+use prost::Message;
+use proto_messages::temporal::api::{
+    enums::v1::{
+        ResourceExhaustedCause, ResourceExhaustedScope, UpdateWorkflowExecutionLifecycleStage,
+    },
+    workflowservice::v1::UpdateWorkflowExecutionResponse,
+};
 use tokio::{
     sync::{Semaphore, SemaphorePermit, watch},
-    time::{Instant, sleep, sleep_until, timeout, timeout_at},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 use tonic::{Status, body::Body};
 
 use crate::{
-    attempt::{Failure, Upstream},
+    attempt::{Failure, Upstream, rejects_namespace},
     call::Call,
     methods::Kind,
     metrics::{Counted, GatewayMetrics},
@@ -33,9 +39,9 @@ const POLL_BACKOFF: Duration = Duration::from_millis(500);
 const RESERVE: Duration = Duration::from_millis(100);
 /// How long an attempt continues once it is misplaced. A running cluster usually responds by then.
 const GRACE: Duration = Duration::from_millis(500);
-/// Longer than an automatic failover takes.
-const FORWARD_DELAY: Duration = Duration::from_secs(7);
-/// How long a poll continues in a gateway that stops. By then, a busy queue's polls have their tasks.
+/// Enough for a watcher to reconnect to a distant cluster.
+const REJECTION_DELAY: Duration = Duration::from_secs(1);
+/// How long a wait continues in a gateway that stops. By then, a busy queue's polls have their tasks.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 /// The deadline of a history poll in a gateway that stops. The cluster responds shortly before it.
 const DRAIN_POLL: Duration = Duration::from_millis(1_500);
@@ -68,7 +74,7 @@ impl Proxy {
         let call = Box::pin(Call::read(*{ request }, &self.name)).await?;
         let _memory = self.reserve(&call)?;
         let _open = Counted::new(&self.metrics.open);
-        let target = usual_target(&self.routes.borrow(), &call);
+        let target = choose_target(&self.routes.borrow(), &call);
         let failed = match target {
             Some(target) => match self.attempt(&call, target).await {
                 Ok(response) => return Ok(response),
@@ -82,7 +88,7 @@ impl Proxy {
         }
         if call.kind.may_end_empty() {
             Box::pin(self.hold_poll(&call, failed)).await;
-            return Ok(empty_response());
+            return Ok(response(&()));
         }
         Box::pin(self.recover(&call, failed)).await
     }
@@ -99,11 +105,10 @@ impl Proxy {
         })
     }
 
-    async fn attempt(&self, call: &Call, target: Target) -> Result<Response<Body>, Failed> {
+    async fn send(&self, call: &Call, target: Target) -> Result<Response<Body>, Failed> {
         let upstream = &self.upstreams[target.frontend];
         let is_last_poll = call.kind == Kind::HistoryPoll && self.stopping.is_cancelled();
-        let is_long =
-            call.kind.may_end_empty() || (call.kind == Kind::HistoryPoll && !is_last_poll);
+        let ends_in_drain = call.kind.is_long() && !is_last_poll;
         let abandoned = |reason| {
             Err(Failure::Unknown(Status::unavailable(format!(
                 "the gateway abandoned its call to {}: {reason}",
@@ -114,9 +119,48 @@ impl Proxy {
             biased;
             result = upstream.send(|| call.request(&target, is_last_poll.then_some(DRAIN_POLL))) => result,
             () = self.until_misplaced(call, &target) => abandoned("the cluster is down or no longer active"),
-            () = self.until_drained(), if is_long => abandoned("the gateway is stopping"),
+            () = self.until_drained(), if ends_in_drain => abandoned("the gateway is stopping"),
         };
         result.map_err(|failure| Failed { target, failure })
+    }
+
+    /// Like [`Self::send`], but delays a rejection that a standby has passed on. It may come from an
+    /// active cluster that has just returned with an empty database, which the routes show by then.
+    async fn attempt(&self, call: &Call, target: Target) -> Result<Response<Body>, Failed> {
+        let response = self.send(call, target.clone()).await?;
+        if !target.is_standby() || !rejects_namespace(&response) {
+            return Ok(response);
+        }
+        let changed = self
+            .until(|routes| (routes.target(&call.subject).as_ref() != Some(&target)).then_some(()));
+        if timeout(REJECTION_DELAY, changed).await.is_err() {
+            return Ok(response);
+        }
+        let failure = Failure::Unknown(Status::unavailable(
+            "the active cluster has rejected a call that its standby forwarded",
+        ));
+        Err(Failed { target, failure })
+    }
+
+    /// Ends a call that waits for a worker, in a way that makes the SDK continue at another gateway.
+    /// Waiting could take 20 s, because the worker may have lost its only gateway too.
+    async fn hand_back(&self, call: &Call) -> Result<Response<Body>, Status> {
+        if call.kind == Kind::Update {
+            // The stage "admitted" promises nothing, so SDKs send the update again.
+            return Ok(response(&UpdateWorkflowExecutionResponse {
+                stage: UpdateWorkflowExecutionLifecycleStage::Admitted.into(),
+                ..Default::default()
+            }));
+        }
+        // Some SDKs retry an error only in a call's first ten seconds. By then an update is accepted.
+        let target = choose_target(&self.routes.borrow(), call);
+        if call.kind == Kind::UpdateWithStart
+            && let Some((call, target)) = call.until_accepted().zip(target)
+            && let Ok(response) = self.attempt(&call, target).await
+        {
+            return Ok(response);
+        }
+        Err(Status::unavailable("the gateway is stopping"))
     }
 
     /// Holds and repeats a call until it has a response, or may wait no longer.
@@ -126,7 +170,6 @@ impl Proxy {
         mut failed: Option<Failed>,
     ) -> Result<Response<Body>, Status> {
         let end = self.end_of_hold(call);
-        let forward_from = Instant::now() + FORWARD_DELAY;
         let mut backoff = BACKOFF.pauses();
         loop {
             if call.kind == Kind::AtMostOnce
@@ -138,21 +181,21 @@ impl Proxy {
                 self.metrics.unknown_outcome.inc();
                 return Err(status);
             }
+            if self.stopping.is_cancelled()
+                && matches!(
+                    call.kind,
+                    Kind::Update | Kind::UpdateWithStart | Kind::Query
+                )
+            {
+                return self.hand_back(call).await;
+            }
             let next = async {
                 let _held = Counted::new(&self.metrics.held);
                 if let Some(failed) = &failed {
                     self.back_off(call, &failed.target, backoff.next_pause())
                         .await;
                 }
-                match timeout_at(
-                    forward_from,
-                    self.until(|routes| usual_target(routes, call)),
-                )
-                .await
-                {
-                    Ok(target) => target,
-                    Err(_) => self.until(|routes| routes.target(&call.subject)).await,
-                }
+                self.until(|routes| choose_target(routes, call)).await
             };
             let target = tokio::select! {
                 biased;
@@ -256,16 +299,17 @@ impl Proxy {
 
 /// A write that cannot be repeated does not go through the standby at first. If the active cluster
 /// is dead, the standby would fail it with an unknown outcome, seconds before it could succeed.
-fn usual_target(routes: &Routes, call: &Call) -> Option<Target> {
+fn choose_target(routes: &Routes, call: &Call) -> Option<Target> {
     let target = routes.target(&call.subject)?;
-    let is_forwarded = !target.is_active && target.failover_version.is_some();
-    (call.kind != Kind::AtMostOnce || !is_forwarded).then_some(target)
+    let must_wait =
+        call.kind == Kind::AtMostOnce && target.is_standby() && routes.has_recent_failure();
+    (!must_wait).then_some(target)
 }
 
-fn empty_response() -> Response<Body> {
+fn response(message: &impl Message) -> Response<Body> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
-    let body = Full::new(Bytes::from_static(&[0; wire::PREFIX_BYTES]))
+    let body = Full::new(Bytes::from(wire::body(message)))
         .with_trailers(std::future::ready(Some(Ok(trailers))));
     let mut response = Response::new(Body::new(body));
     response

@@ -38,7 +38,11 @@ pub(crate) struct Frontend {
 pub(crate) enum Contact {
     Pending,
     Up,
-    Down { cause: String },
+    Down {
+        cause: String,
+        /// Whether an automatic failover may still follow.
+        is_recent: bool,
+    },
 }
 
 /// A cluster's routes, indexed.
@@ -95,7 +99,12 @@ impl Routes {
             is_active: report.cluster == route.active_cluster,
             failover_version: Some(route.failover_version),
         });
-        targets.min_by_key(|target| !target.is_active)
+        let best = targets.min_by_key(|target| !target.is_active)?;
+        // The active cluster can return with an empty database. It would reject forwarded calls.
+        let responds = self
+            .responding()
+            .any(|(_, report)| report.cluster == route.active_cluster);
+        (best.is_active || !responds).then_some(best)
     }
 
     /// Whether the namespace has failed over since `target` was chosen.
@@ -114,6 +123,18 @@ impl Routes {
 
     pub(crate) fn is_up(&self, target: &Target) -> bool {
         self.frontends[target.frontend].contact == Contact::Up
+    }
+
+    pub(crate) fn has_recent_failure(&self) -> bool {
+        self.frontends.iter().any(|one| {
+            matches!(
+                one.contact,
+                Contact::Down {
+                    is_recent: true,
+                    ..
+                }
+            )
+        })
     }
 
     pub(crate) fn has_tried_all(&self) -> bool {
@@ -158,6 +179,13 @@ impl Routes {
     }
 }
 
+impl Target {
+    /// Whether it is a standby that has to forward the call.
+    pub(crate) fn is_standby(&self) -> bool {
+        !self.is_active && self.failover_version.is_some()
+    }
+}
+
 impl fmt::Display for Routes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&Vec::from_iter(self.frontends.iter().map(Frontend::to_string)).join("; "))
@@ -172,7 +200,7 @@ impl fmt::Display for Frontend {
         match &self.contact {
             Contact::Pending => write!(f, "{}: connecting", self.address),
             Contact::Up => write!(f, "{}: up", self.address),
-            Contact::Down { cause } => write!(f, "{}: {cause}", self.address),
+            Contact::Down { cause, .. } => write!(f, "{}: {cause}", self.address),
         }
     }
 }

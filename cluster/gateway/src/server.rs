@@ -116,9 +116,7 @@ impl Gateway {
                 ready(Ok(health::respond(request.uri().path(), &proxy, &metrics)))
             });
             gateway.metrics_address = Some(listener.address());
-            listener
-                .served_last()
-                .serve(tasks, "metrics", router().fallback_service(pages).into());
+            listener.serve(tasks, "metrics", router().fallback_service(pages).into());
         }
         grpc.counted(metrics)
             .serve(tasks, "gateway", services(proxy));

@@ -20,6 +20,8 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(8);
 /// The least time between two polls. Frontends behind one address can disagree for a moment.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// Longer than an automatic failover takes.
+const RECENT_FOR: Duration = Duration::from_secs(7);
 
 #[derive(Clone)]
 pub(crate) struct Watcher {
@@ -34,13 +36,19 @@ pub(crate) struct Watcher {
 impl Watcher {
     pub(crate) async fn run(self) {
         let mut known_digest = None;
+        let mut down_since = None;
         loop {
             let began = Instant::now();
             match self.poll(known_digest).await {
                 Ok(response) => {
                     known_digest = Some(response.digest);
+                    down_since = None;
                     self.publish(Contact::Up, response.routes.map(Report::from));
                     sleep_until(began + POLL_INTERVAL).await;
+                }
+                // A frontend renews each connection after some minutes, which can fail one new call.
+                Err(_) if known_digest.is_some() && began.elapsed() < RETRY_INTERVAL => {
+                    known_digest = None
                 }
                 Err(error) => {
                     // Without a digest, the next poll returns as soon as the frontend is back.
@@ -48,6 +56,8 @@ impl Watcher {
                     self.publish(
                         Contact::Down {
                             cause: explain(&error),
+                            is_recent: down_since.get_or_insert_with(Instant::now).elapsed()
+                                < RECENT_FOR,
                         },
                         None,
                     );
@@ -75,19 +85,22 @@ impl Watcher {
         self.is_up.set((contact == Contact::Up).into());
         self.routes.send_if_modified(|routes| {
             let frontend = &mut routes.frontends[self.frontend];
-            // A notification wakes every open call, so a new cause alone sends none.
-            let has_changed =
-                std::mem::discriminant(&frontend.contact) != std::mem::discriminant(&contact);
             let address = &frontend.address;
-            match &contact {
-                Contact::Down { cause } if has_changed => {
-                    tracing::warn!(address, cause, "the gateway cannot use a cluster; retrying")
+            let has_changed = match (&frontend.contact, &contact) {
+                (Contact::Up, Contact::Up) => false,
+                // A notification wakes every open call, so a new cause alone sends none.
+                (Contact::Down { is_recent: was, .. }, Contact::Down { is_recent, .. }) => {
+                    was != is_recent
                 }
-                Contact::Up if has_changed => {
-                    tracing::info!(address, "the gateway is connected to a cluster")
+                (_, Contact::Down { cause, .. }) => {
+                    tracing::warn!(address, cause, "the gateway cannot use a cluster; retrying");
+                    true
                 }
-                _ => {}
-            }
+                _ => {
+                    tracing::info!(address, "the gateway is connected to a cluster");
+                    true
+                }
+            };
             frontend.contact = contact;
             let Some(report) = report else {
                 return has_changed;
@@ -107,6 +120,7 @@ fn explain(error: &Status) -> String {
             Code::Unimplemented => {
                 "it is not the gRPC port of a frontend of Meridian 0.6.0 or later".to_owned()
             }
+            Code::Internal => format!("{} (check that this is the gRPC port)", error.message()),
             _ => error.message().to_owned(),
         };
     };

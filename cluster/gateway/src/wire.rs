@@ -22,6 +22,12 @@ pub(crate) fn message(body: &[u8]) -> Option<Cow<'_, [u8]>> {
     Some(plain.into())
 }
 
+/// Encodes a message as a gRPC body.
+pub(crate) fn body(message: &impl prost::Message) -> Vec<u8> {
+    let encoded = message.encode_to_vec();
+    [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat()
+}
+
 /// Returns the bytes of the field at this path of field numbers, unless it is absent or empty.
 pub(crate) fn field<'a>(message: &'a [u8], path: &[u32]) -> Option<&'a [u8]> {
     last_value(message, path).filter(|value| !value.is_empty())

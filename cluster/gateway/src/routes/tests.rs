@@ -14,6 +14,7 @@ fn check(clusters: [&str; 2], expected: &str) {
             "up" => Contact::Up,
             cause => Contact::Down {
                 cause: cause.into(),
+                is_recent: true,
             },
         };
         let namespaces = words[1..].chunks(3).map(|route| NamespaceRoute {
@@ -56,6 +57,7 @@ fn only_a_standby_that_knows_the_active_cluster_forwards() {
 #[test]
 fn a_cluster_without_the_namespace_gets_none_of_its_calls() {
     check(["up", "down a east 2"], "hold");
+    check(["up", "up a west 1"], "hold");
     check(["up", "unknown"], "hold");
     check(["up", "up"], "through west");
 }

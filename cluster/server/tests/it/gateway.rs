@@ -5,10 +5,10 @@ use std::time::Duration;
 use cluster_gateway::{Gateway, Options, Port};
 use cluster_rpc::Security;
 use cluster_runtime::{Metrics, Tasks};
-use cluster_server::config::RedirectionPolicy;
+use cluster_server::{Role, config::RedirectionPolicy};
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution,
-    enums::v1::{EventType, HistoryEventFilterType},
+    enums::v1::{EventType, HistoryEventFilterType, UpdateWorkflowExecutionLifecycleStage},
     workflowservice::v1 as api,
 };
 use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
@@ -104,6 +104,24 @@ impl Running {
         };
         let mut client = self.client();
         tokio::spawn(async move { client.signal_workflow_execution(request).await.map(drop) })
+    }
+
+    fn update(&self, id: &str) -> JoinHandle<Result<api::UpdateWorkflowExecutionResponse, Status>> {
+        let mut request = api::UpdateWorkflowExecutionRequest {
+            namespace: "orders".into(),
+            workflow_execution: workflow(),
+            ..Default::default()
+        };
+        let update = request.request.get_or_insert_default();
+        update.meta.get_or_insert_default().update_id = id.into();
+        update.input.get_or_insert_default().name = "pay".into();
+        let mut client = self.client();
+        tokio::spawn(async move {
+            Ok(client
+                .update_workflow_execution(request)
+                .await?
+                .into_inner())
+        })
     }
 
     fn result(&self) -> JoinHandle<api::GetWorkflowExecutionHistoryResponse> {
@@ -314,10 +332,15 @@ async fn a_write_whose_response_is_lost_is_repeated_only_with_its_id() {
 async fn the_standby_forwards_when_only_the_route_to_the_active_cluster_is_lost() {
     let sites = Sites::with_policy(RedirectionPolicy::AllApisForwarding, |_| ()).await;
     sites.disconnect(&sites.to_west).await;
-    for request_id in ["id", ""] {
+    for (request_id, waits_for_a_takeover) in [("id", false), ("", true), ("", false)] {
+        let began = Instant::now();
         sites.gateway.signal(request_id).await.unwrap().unwrap();
+        assert_eq!(
+            Duration::from_secs(1) < began.elapsed(),
+            waits_for_a_takeover
+        );
     }
-    assert_eq!(signals(&sites.west).await, 2);
+    assert_eq!(signals(&sites.west).await, 3);
     until("the status shows the lost route", async || {
         let clusters = &cli(&sites.west, "status").await.1["clusters"];
         clusters[0]["gateways"][0].is_null() && clusters[1]["gateways"][0] == "door"
@@ -370,8 +393,13 @@ async fn a_drain_ends_long_polls_with_responses_that_ask_for_another() {
     let sites = Sites::start(|_| ()).await;
     let result = sites.gateway.result();
     let poll = sites.gateway.idle_poll();
-    sites.gateway.until_metric("open_calls 2").await;
+    let update = sites.gateway.update("id");
+    sites.gateway.until_metric("open_calls 3").await;
     assert!(sites.gateway.tasks.shutdown(Duration::from_secs(3)).await);
+    assert_eq!(
+        update.await.unwrap().unwrap().stage(),
+        UpdateWorkflowExecutionLifecycleStage::Admitted
+    );
     assert!(poll.await.unwrap().task_token.is_empty());
     assert!(!result.await.unwrap().next_page_token.is_empty());
 }
@@ -403,19 +431,36 @@ async fn a_wrong_address_or_an_oversized_request_fails_with_its_cause() {
 #[tokio::test]
 async fn an_update_without_an_id_is_not_repeated_when_its_namespace_moves() {
     let sites = Sites::start(|_| ()).await;
-    let mut request = api::UpdateWorkflowExecutionRequest {
-        namespace: "orders".into(),
-        workflow_execution: workflow(),
-        ..Default::default()
-    };
-    let update = request.request.insert(Default::default());
-    update.meta = Some(Default::default());
-    update.input.insert(Default::default()).name = "pay".into();
-    let mut client = sites.gateway.client();
-    let call = tokio::spawn(async move { client.update_workflow_execution(request).await });
+    let call = sites.gateway.update("");
     sites.gateway.until_metric("open_calls 1").await;
     expect(&sites.west, 0, "namespace switchover --to east").await;
 
     assert_eq!(call.await.unwrap().unwrap_err().code(), Code::Unavailable);
     sites.gateway.until_metric("repeats_total 0").await;
+}
+
+#[tokio::test]
+async fn calls_are_held_while_the_active_cluster_is_back_with_an_empty_database() {
+    let sites = Sites::with_policy(RedirectionPolicy::AllApisForwarding, |_| ()).await;
+    sites.disconnect(&sites.to_west).await;
+    sites.west.node.kill().await;
+    let empty = cluster::start("west", |config| {
+        config.roles.get_mut(&Role::Frontend).unwrap().grpc = sites.west.address.parse().unwrap();
+    })
+    .await;
+    // The standby reaches it before the gateway does.
+    let call = sites.gateway.signal("id");
+    until("the call is forwarded", async || {
+        empty
+            .node
+            .metrics()
+            .text()
+            .contains("SignalWorkflowExecution")
+    })
+    .await;
+    sites.to_west.refuse(false);
+    sites.gateway.until_metric("held_calls 1").await;
+
+    sites.east.fail_over_to("east").await;
+    call.await.unwrap().unwrap();
 }

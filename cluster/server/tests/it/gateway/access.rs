@@ -122,10 +122,7 @@ async fn without_an_authorizer_a_client_still_needs_a_certificate() {
     );
     let shop = through_gateway(dir, &west, Some(dir)).await;
     start(&shop, "orders").await.unwrap();
-    assert_eq!(
-        peers::pull(&shop, "east").await.unwrap_err().code(),
-        Code::Unimplemented
-    );
+    denied(peers::pull(&shop, "east").await, &["connect to a cluster"]);
 }
 
 #[tokio::test]
@@ -156,4 +153,31 @@ async fn tokens_pass_through_and_the_gateways_own_only_reads_the_routes() {
             .code(),
         Code::Ok
     );
+}
+
+#[tokio::test]
+async fn a_change_of_the_clusters_cas_applies_to_the_gateways_open_connection() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let (mut group, own) = peers::secured(dir, "west");
+    let further_ca = dir.join("further.pem");
+    std::fs::copy(dir.join("ca.pem"), &further_ca).unwrap();
+    group.server.client_ca_files.push(further_ca.clone());
+    let mut west = cluster::start("west", |config| {
+        config.tls.frontend = Some(group);
+        config.tls.refresh = Some(Duration::from_millis(50));
+    })
+    .await;
+    west.channel = peers::channel(own, &west).await;
+    register(&west, "orders", &[]).await;
+    let shop = through_gateway(dir, &west, Some(&dir.join("next"))).await;
+    denied(start(&shop, "orders").await, &["does not trust"]);
+
+    for (ca, is_accepted) in [("next/ca.pem", true), ("ca.pem", false)] {
+        std::fs::copy(dir.join(ca), &further_ca).unwrap();
+        until(ca, async || {
+            start(&shop, "orders").await.is_ok() == is_accepted
+        })
+        .await;
+    }
 }
