@@ -3,6 +3,7 @@
 The cluster has one process for each service, on PostgreSQL. See docs/reference/performance.md.
 """
 
+import asyncio
 import json
 import os
 import re
@@ -10,16 +11,17 @@ import statistics
 import time
 from pathlib import Path
 
-import grpc
 import yaml
 from harness import MERIDIAN, ROOT, Sandbox, get, meridian, sandbox, wait_for
+from program import run_and_exit
 from stores import postgres_server
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice.v1 import (
     DescribeTaskQueueRequest,
     PollActivityTaskQueueRequest,
-    WorkflowServiceStub,
 )
+from temporalio.client import Client
+from temporalio.service import WorkflowService
 
 FRONTEND = "127.0.0.1:7233"
 GATEWAY = "127.0.0.1:7240"
@@ -47,19 +49,19 @@ def start_cluster(box: Sandbox) -> int:
     return servers[0].pid
 
 
-def connect(address: str) -> WorkflowServiceStub:
-    return WorkflowServiceStub(grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)]))
+async def connect(address: str) -> WorkflowService:
+    return (await Client.connect(address)).workflow_service
 
 
-def measure_latency() -> dict[str, float]:
+async def measure_latency() -> dict[str, float]:
     """Alternates between both routes, so that noise affects them equally."""
     request = DescribeTaskQueueRequest(namespace="default", task_queue=TaskQueue(name="idle"))
-    clients = {"direct": connect(FRONTEND), "gateway": connect(GATEWAY)}
+    clients = {"direct": await connect(FRONTEND), "gateway": await connect(GATEWAY)}
     seconds: dict[str, list[float]] = {route: [] for route in clients}
     for _ in range(CALLS):
         for route, client in clients.items():
             began = time.perf_counter()
-            client.DescribeTaskQueue(request, timeout=10)
+            await client.describe_task_queue(request)
             seconds[route].append(time.perf_counter() - began)
     return {f"{route}_p50_ms": 1_000 * statistics.median(times) for route, times in seconds.items()}
 
@@ -77,29 +79,28 @@ def measure_cpu(processes: dict[str, int]) -> dict[str, float]:
     return {f"{name}_cpu_ms_per_workflow": 1_000 * (cpu_seconds(pid) - before[name]) / workflows for name, pid in processes.items()}
 
 
-def measure_memory(gateway: int) -> dict[str, float]:
-    workers = [connect(GATEWAY) for _ in range(WORKERS)]
-    headers = (("client-name", "temporal-go"), ("client-version", "1.40.0"), ("temporal-namespace", "default"))
+async def measure_memory(gateway: int) -> dict[str, float]:
+    workers = [await connect(GATEWAY) for _ in range(WORKERS)]
     polls = []
     for number, worker in enumerate(workers):
         request = PollActivityTaskQueueRequest(namespace="default", task_queue=TaskQueue(name=f"queue-{number}"), identity=f"worker-{number}")
-        polls += [worker.PollActivityTaskQueue.future(request, timeout=70, metadata=headers) for _ in range(POLLS // WORKERS)]
-    wait_for(f"{POLLS} polls are open", lambda: f"meridian_gateway_open_calls {POLLS}\n" in get(f"http://{GATEWAY_METRICS}/metrics"))
+        polls += [asyncio.create_task(worker.poll_activity_task_queue(request)) for _ in range(POLLS // WORKERS)]
+    await asyncio.to_thread(wait_for, f"{POLLS} polls are open", lambda: f"meridian_gateway_open_calls {POLLS}\n" in get(f"http://{GATEWAY_METRICS}/metrics"))
     # The last polls may not have reached the frontend yet.
-    time.sleep(3)
+    await asyncio.sleep(3)
     assert not any(poll.done() for poll in polls), "a poll has ended early"
     [kibibytes] = re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{gateway}/status").read_text())
     return {"gateway_resident_mb": int(kibibytes) * 1_024 / 1e6}
 
 
-def main() -> None:
+async def main() -> None:
     with sandbox() as box:
         frontend = start_cluster(box)
         gateway = box.start("gateway", MERIDIAN, "gateway", "--cluster", FRONTEND, "--metrics-listen", GATEWAY_METRICS).pid
         wait_for("the gateway", lambda: get(f"http://{GATEWAY_METRICS}/health/ready"))
-        figures = measure_cpu({"frontend": frontend, "gateway": gateway}) | measure_latency() | measure_memory(gateway)
+        figures = measure_cpu({"frontend": frontend, "gateway": gateway}) | await measure_latency() | await measure_memory(gateway)
         print(json.dumps({name: round(value, 3) for name, value in figures.items()}, indent=2))
 
 
 if __name__ == "__main__":
-    main()
+    run_and_exit(lambda: asyncio.run(main()))
