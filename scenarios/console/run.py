@@ -193,11 +193,11 @@ def the_survivor_forces_a_failover(site: Site) -> None:
 
     east.process.send_signal(signal.SIGSTOP)
     viewer.open(west)
-    viewer.see("Not protected: 3 of 3", "Active is down", "east does not respond", "Last contact")
+    viewer.see("Not protected: 3 of 3", "Active is unavailable", "east does not respond", "Last contact")
     east.kill()
     viewer.inspect("overview-outage")
     viewer.click("a", HOSTILE)
-    viewer.see("Active is down", "Go with loss")
+    viewer.see("Active is unavailable", "Go with loss")
     viewer.inspect("namespace-outage")
     viewer.click("a", "Force failover")
     viewer.see("Loss window", "can lose or repeat recent work")

@@ -130,9 +130,9 @@ pub(crate) fn badge(readiness: &Readiness) -> Markup {
     use ReadinessState::*;
     let (tone, text) = match readiness.state() {
         Unspecified => (Tone::Unknown, "Unknown"),
-        ActiveDown => (Tone::Bad, "Active is down"),
+        ActiveDown => (Tone::Bad, "Active is unavailable"),
         Restored => (Tone::Bad, "Database restored"),
-        StandbyDown => (Tone::Warn, "Standby is down"),
+        StandbyDown => (Tone::Warn, "Standby is unavailable"),
         StandbyFailing => (Tone::Warn, "Standby is failing"),
         ActiveFailing => (Tone::Warn, "Active is failing"),
         Partial => (Tone::Warn, "Partial replica"),

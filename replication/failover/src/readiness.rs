@@ -211,6 +211,14 @@ impl Surveyed {
                 status.certificates.clone_from(&facts.certificates);
             }
             Ok(None) => status.error = format!("{} has none of the namespaces yet", self.name),
+            Err(error) if error.code() == tonic::Code::PermissionDenied => {
+                status.error = format!(
+                    "{} rejects this cluster's calls ({}). If it was rebuilt, run `meridian pair \
+                     apply`, or connect the clusters again",
+                    self.name,
+                    error.message().trim_end_matches('.')
+                );
+            }
             Err(error) => error.message().clone_into(&mut status.error),
         }
         status

@@ -77,7 +77,12 @@ fn cells(one: &Namespace) -> Vec<String> {
         one.automatic_state
             .as_deref()
             .into_iter()
-            .chain(unready.map(|standby| &*standby.state)),
+            .chain(unready.map(|standby| match standby.wire_state {
+                // A cluster behind a broken link may well be running.
+                ReadinessState::ActiveDown => "active unavailable",
+                ReadinessState::StandbyDown => "standby unavailable",
+                _ => &standby.state,
+            })),
     );
     vec![
         one.active.clone(),

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 pub(crate) const WINDOW: Duration = Duration::from_secs(30);
 /// One missed call can be a reconnect, or a pause of this process.
 const MISSES_PER_GAP: usize = 2;
+/// A gap of this length is reported as such, even if the link has flapped before it.
+const OUTAGE_AFTER: Duration = Duration::from_secs(10);
 /// Longer than a round trip between any two regions.
 const SLOW_ROUND_TRIP: Duration = Duration::from_millis(400);
 /// The link is slow if this many responses in a row were.
@@ -65,13 +67,12 @@ impl Link {
         let newest_first = Vec::from_iter(recent);
         let missed = Vec::from_iter(newest_first.split(|call| call.round_trip.is_some()));
         let gaps = Vec::from_iter(missed.iter().filter(|calls| MISSES_PER_GAP <= calls.len()));
-        if 1 < gaps.len() {
+        let silence = now - self.silent_since?;
+        if 1 < gaps.len() && silence < OUTAGE_AFTER {
             return Some(LinkFault::Flapping { gaps: gaps.len() });
         }
         if MISSES_PER_GAP <= missed.first()?.len() {
-            return Some(LinkFault::Silent {
-                duration: now - self.silent_since?,
-            });
+            return Some(LinkFault::Silent { duration: silence });
         }
         let round_trips = Vec::from_iter(newest_first.iter().filter_map(|call| call.round_trip));
         let interruption = gaps.first().map(|gap| LinkFault::Interrupted {
@@ -137,6 +138,12 @@ mod tests {
         );
         assert_eq!(check("..xxx.."), Some(Interrupted { ago: 2 * SECOND }));
         assert_eq!(check("..xxx..xx"), Some(Flapping { gaps: 2 }));
+        assert_eq!(
+            check("..xxx..xxxxxxxxxx"),
+            Some(Silent {
+                duration: OUTAGE_AFTER
+            })
+        );
         assert_eq!(
             check("..~~~~~"),
             Some(Slow {

@@ -61,12 +61,13 @@ pub(crate) fn of_link(here: &ClusterName, peer: &ClusterName, fault: &LinkFault)
     let link = format!("the link from {here} to {peer}");
     let detail = match fault {
         LinkFault::Silent { duration } => format!(
-            "{here} has had no response from {peer} for {} s; that cluster or the link is down",
+            "{here} has had no response from {peer} for {} s; that cluster is down or rejects the \
+             calls, or the link is down",
             duration.as_secs()
         ),
         LinkFault::Flapping { gaps } => format!(
-            "{link} flaps: it was interrupted {gaps} times in {} s. A standby that was lost twice \
-             must respond for {} s before writes wait for it again",
+            "{link} flaps: it was interrupted {gaps} times in {} s. Synchronous replication may \
+             resume only after {} s without a gap",
             WINDOW.as_secs(),
             STEADY_FOR.as_secs()
         ),

@@ -109,7 +109,7 @@ async fn after_a_takeover_it_shows_the_cause_and_the_missing_standby() {
     let text = printed_as(&sites.east, "status").await.1.concat();
     for part in [
         "NOT PROTECTED",
-        "none (alone, standby down)",
+        "none (alone, standby unavailable)",
         "automatic failover of orders from west to east",
         "west is down: no heartbeat",
     ] {
