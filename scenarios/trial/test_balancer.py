@@ -137,3 +137,11 @@ class BalancerTest(unittest.IsolatedAsyncioTestCase):
         await self.connect_to("east")
         await self.report("active", "active", up=["west", "east"])
         await self.connect_to("east")
+
+    async def test_a_returning_cluster_gets_no_connections_after_a_fallback(self):
+        await self.report("active", "down", up=["west"])
+        await self.connect_to("west")
+        await self.report("down", "forwarding", up=["east.fallback"])
+        await self.connect_to("east")
+        await self.report("active", "active", up=["west", "east"])
+        await self.connect_to("east")
