@@ -86,7 +86,15 @@ struct Peer {
     /// When a plan last asked. `Some` exactly while a task observes [`Signal::Commits`].
     commits_wanted_at: Mutex<Option<Instant>>,
     /// `Some` exactly while a task observes the route for forwarded calls.
-    forwarding: Mutex<Option<forwarding::Observation>>,
+    forwarding: Mutex<Option<RouteObservation>>,
+}
+
+struct RouteObservation {
+    wanted_at: Instant,
+    /// From the latest request, because an earlier namespace may have been deleted.
+    namespace: Arc<Namespace>,
+    /// `None` if the last call succeeded.
+    uncertain_since: Option<Instant>,
 }
 
 impl Monitor {

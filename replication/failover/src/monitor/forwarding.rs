@@ -9,7 +9,7 @@ use proto_ids::ClusterName;
 use replication_witness_rules::Health;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{MISS_AFTER, Monitor, Work, health};
+use super::{MISS_AFTER, Monitor, RouteObservation, Work, health};
 
 /// Short, so that the standby detects a dead cluster no later than the balancer does.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -29,14 +29,6 @@ pub enum ForwardingRoute {
     Broken,
 }
 
-pub(super) struct Observation {
-    wanted_at: Instant,
-    /// From the latest request, because an earlier namespace may have been deleted.
-    namespace: Arc<Namespace>,
-    /// `None` if the last call succeeded.
-    uncertain_since: Option<Instant>,
-}
-
 impl Monitor {
     /// Returns the state of the route to the namespace's active cluster, without waiting for a call.
     pub fn forwarding_route(&self, namespace: &Arc<Namespace>) -> ForwardingRoute {
@@ -51,7 +43,7 @@ impl Monitor {
                 .spawn(TaskKind::Background, "forwarding-route", observe);
             Some(now)
         };
-        *observation = Some(Observation {
+        *observation = Some(RouteObservation {
             wanted_at: now,
             namespace: namespace.clone(),
             uncertain_since,
