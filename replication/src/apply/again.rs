@@ -382,6 +382,10 @@ fn has_retry(run: &MutableState, event: &HistoryEvent) -> bool {
     else {
         return run.has_request(event);
     };
+    // A reset passes the update on to the new run, which deduplicates it and adds its callbacks.
+    if !run.execution_info.reset_run_id.is_empty() {
+        return false;
+    }
     // An update that the run has only admitted never reached the workflow's handler.
     let update = run.updates.get(&a.protocol_instance_id);
     update.is_some_and(|update| update.accepted_event_id != EventId::default())
