@@ -63,7 +63,12 @@ seed_target() {
 need_optimised() { cargo build --locked --profile simulation; }
 
 # The Rust SDK has its own folder, so that its build does not lock out the stages that call cargo.
-test_sdk() { CARGO_TARGET_DIR="$CACHE/target/sdk" with_clippy cargo test --locked --manifest-path scenarios/sdk/Cargo.toml "$@"; }
+test_sdk() {
+  local folder
+  for folder in scenarios/sdk scenarios/sdk/descriptors; do
+    CARGO_TARGET_DIR="$CACHE/target/sdk" with_clippy cargo test --locked --manifest-path "$folder/Cargo.toml" "$@" || return
+  done
+}
 
 need_sdk() { without_warnings test_sdk --no-run; }
 

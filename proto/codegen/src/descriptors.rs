@@ -3,7 +3,7 @@
 //!
 //! `public.bin` is the set that the crate `temporalio-protos` publishes (MIT, Temporal Technologies), without comments.
 //! It is stored here because that crate, which nothing else of the server needs, takes half a minute to compile. A test of
-//! `scenarios-sdk` compares the two, and writes this one when the version changes.
+//! `scenarios/sdk/descriptors` compares the two, and writes this one when the version changes.
 
 use std::{
     collections::{HashMap, HashSet},

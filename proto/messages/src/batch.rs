@@ -53,6 +53,9 @@ pub fn type_of(operation: &Operation) -> Type {
         Operation::CancelActivitiesOperation(_) => Type::CancelActivity,
         Operation::TerminateActivitiesOperation(_) => Type::TerminateActivity,
         Operation::DeleteActivitiesOperation(_) => Type::DeleteActivity,
+        Operation::CancelNexusOperationsOperation(_) => Type::CancelNexusOperation,
+        Operation::TerminateNexusOperationsOperation(_) => Type::TerminateNexusOperation,
+        Operation::DeleteNexusOperationsOperation(_) => Type::DeleteNexusOperation,
     }
 }
 

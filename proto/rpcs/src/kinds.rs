@@ -16,7 +16,6 @@ pub(crate) const fn served(name: &'static str, kind: Rpc) -> Rpc {
 }
 
 /// A row of an RPC that is not built yet.
-#[expect(dead_code, reason = "for the RPCs that a newer API adds")]
 pub(crate) const fn later(name: &'static str, kind: Rpc) -> Rpc {
     Rpc { name, ..kind }
 }

@@ -12,6 +12,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("RemoveSearchAttributes",   CHANGE_RECORD),
     served("ListSearchAttributes",     RECORD),
     served("DeleteNamespace",          CHANGE_RECORD),
+    later ("SoftDeleteNamespace",      CHANGE_RECORD),
+    later ("RestoreNamespace",         CHANGE_RECORD),
+    later ("DescribeNamespaceRestore", RECORD),
 
     served("CreateNexusEndpoint",      ADMIN).audited(),
     served("UpdateNexusEndpoint",      ADMIN).audited(),

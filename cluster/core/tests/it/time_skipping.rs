@@ -43,6 +43,7 @@ fn forward(seconds: i64) -> TimeSkippingConfig {
     let fast_forward_config = Some(FastForwardConfig {
         id: "forward".into(),
         duration: duration(seconds),
+        enable_fast_forward_propagation: false,
     });
     TimeSkippingConfig {
         fast_forward_config,

@@ -157,7 +157,10 @@ fn operation(operation: &mut Operation, limits: Limits<'_>) -> Checked {
         // Refused before: there are no activities without a workflow.
         Operation::CancelActivitiesOperation(_)
         | Operation::TerminateActivitiesOperation(_)
-        | Operation::DeleteActivitiesOperation(_) => Ok(()),
+        | Operation::DeleteActivitiesOperation(_)
+        | Operation::CancelNexusOperationsOperation(_)
+        | Operation::TerminateNexusOperationsOperation(_)
+        | Operation::DeleteNexusOperationsOperation(_) => Ok(()),
     }
 }
 
@@ -247,6 +250,9 @@ pub(crate) fn name_of(operation: &Operation) -> String {
         Operation::CancelActivitiesOperation(_) => "CancelActivitiesOperation",
         Operation::TerminateActivitiesOperation(_) => "TerminateActivitiesOperation",
         Operation::DeleteActivitiesOperation(_) => "DeleteActivitiesOperation",
+        Operation::CancelNexusOperationsOperation(_) => "CancelNexusOperationsOperation",
+        Operation::TerminateNexusOperationsOperation(_) => "TerminateNexusOperationsOperation",
+        Operation::DeleteNexusOperationsOperation(_) => "DeleteNexusOperationsOperation",
     };
     format!("*workflowservice.StartBatchOperationRequest_{name}")
 }

@@ -48,7 +48,10 @@ impl Serve for StartBatchOperationRequest {
         if let Some(
             operation @ (Operation::CancelActivitiesOperation(_)
             | Operation::TerminateActivitiesOperation(_)
-            | Operation::DeleteActivitiesOperation(_)),
+            | Operation::DeleteActivitiesOperation(_)
+            | Operation::CancelNexusOperationsOperation(_)
+            | Operation::TerminateNexusOperationsOperation(_)
+            | Operation::DeleteNexusOperationsOperation(_)),
         ) = &self.operation
         {
             return Err(status::invalid_argument(format!(
@@ -186,7 +189,10 @@ fn identity(operation: &Operation) -> &str {
         Operation::UpdateActivityOptionsOperation(of) => &of.identity,
         Operation::CancelActivitiesOperation(of) => &of.identity,
         Operation::TerminateActivitiesOperation(of) => &of.identity,
-        Operation::DeleteActivitiesOperation(_) => "",
+        Operation::DeleteActivitiesOperation(_)
+        | Operation::CancelNexusOperationsOperation(_)
+        | Operation::TerminateNexusOperationsOperation(_)
+        | Operation::DeleteNexusOperationsOperation(_) => "",
     }
 }
 

@@ -81,6 +81,7 @@ impl Serve for StartActivityExecutionRequest {
             link: Some(Link {
                 variant: Some(link),
             }),
+            eager_activity_task: None,
         })
     }
 }
@@ -143,6 +144,7 @@ impl Serve for PollActivityExecutionRequest {
         Ok(PollActivityExecutionResponse {
             run_id: told.run_id,
             outcome: told.outcome,
+            propagated_nexus_serialization_context: None,
         })
     }
 }

@@ -123,6 +123,7 @@ impl Serve for PollNexusOperationExecutionRequest {
                 Described::Result(result) => Polled::Result(result),
                 Described::Failure(failure) => Polled::Failure(failure),
             }),
+            propagated_nexus_serialization_context: None,
         })
     }
 }

@@ -26,6 +26,7 @@ pub async fn update(
     Ok(match done.reply {
         Reply::WorkflowOptions { options, updated } => UpdateWorkflowExecutionOptionsResponse {
             workflow_execution_options: Some(*options),
+            #[expect(deprecated, reason = "clients still read it")]
             update_time: updated.and_then(poll::time),
         },
         _ => Default::default(),

@@ -89,6 +89,7 @@ async fn operations_on_activities_say_what_they_lack() {
 
 /// Pausing is off by default, and clients are told. While a run is paused it is open, takes signals, and gives no answers.
 #[tokio::test]
+#[expect(deprecated, reason = "clients still read `update_time`")]
 async fn a_workflow_is_paused_where_that_is_on() {
     simulate();
     let folder = tempfile::tempdir().unwrap();

@@ -32,6 +32,7 @@ pub fn skipping(forward: Option<u64>) -> Option<TimeSkippingConfig> {
         fast_forward_config: forward.map(|length| FastForwardConfig {
             id: "forward".into(),
             duration: seconds(length),
+            enable_fast_forward_propagation: false,
         }),
         ..Default::default()
     })

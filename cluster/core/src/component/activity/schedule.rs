@@ -206,6 +206,7 @@ pub(crate) fn scheduled(
         retry_policy: Some(retry_policy),
         use_workflow_build_id: a.use_workflow_build_id,
         priority: a.priority,
+        session_options: None,
     })
 }
 

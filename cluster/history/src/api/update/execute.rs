@@ -122,6 +122,7 @@ pub fn answer(
         outcome: reached.outcome,
         stage: reached.stage.into(),
         link: variant.map(|v| Link { variant: Some(v) }),
+        propagated_nexus_serialization_context: None,
     }
 }
 

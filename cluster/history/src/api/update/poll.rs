@@ -42,6 +42,7 @@ pub async fn poll(
                 workflow_execution: Some(execution(&key)),
                 update_id,
             }),
+            propagated_nexus_serialization_context: None,
         }),
         Waited::Unknown | Waited::Closed(_) => Err(status::not_found(format!(
             "update \"{update_id}\" not found"

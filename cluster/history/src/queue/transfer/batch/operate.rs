@@ -138,6 +138,13 @@ impl Job<'_> {
             | Operation::DeleteActivitiesOperation(_) => {
                 return Err(status::unimplemented("Standalone activity is disabled"));
             }
+            Operation::CancelNexusOperationsOperation(_)
+            | Operation::TerminateNexusOperationsOperation(_)
+            | Operation::DeleteNexusOperationsOperation(_) => {
+                return Err(status::unimplemented(
+                    "Batch jobs on Nexus operations are not supported",
+                ));
+            }
         }
         Ok(Ended::Complete)
     }

@@ -24,7 +24,7 @@ fn the_stored_descriptors_are_the_published_ones() {
     for file in &mut set.file {
         file.source_code_info = None;
     }
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto/codegen/public.bin");
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto/codegen/public.bin");
     if env::var_os("UPDATE_DESCRIPTORS").is_some() {
         fs::write(&stored, set.encode_to_vec()).expect("write");
     }
