@@ -25,6 +25,8 @@ SLOW_PAUSE_SECONDS = 7
 # For each client. Without a limit, an overloaded machine would never catch up after a fault.
 SLOW_WORKFLOWS_MAX = 10
 BUSY_PAUSE_SECONDS = 0.1
+# The second makes a workflow continue as new after every write, so a repeated write finds another run.
+BUSY_OPERATIONS = ["charge:first", "renew:"]
 # The Python SDK retries a call only in its first 10 s, and the server ends a long poll after 20 s.
 OLD_WAIT_SECONDS_MIN = 10.5
 OLD_WAIT_SECONDS_MAX = 18
@@ -76,10 +78,11 @@ class StockLoad:
                 reader.cancel()
 
     async def run_through(self, fault: Callable[[], Awaitable[None]], namespaces: list[str]) -> None:
-        """Runs `fault` while every client has an old wait and a busy workflow in one of `namespaces`."""
+        """Runs `fault` while every client has an old wait and busy workflows in `namespaces`."""
         has_ended = asyncio.Event()
         first = len(self.workflows)
-        busy = [self._add_workflow(client, namespaces[(first + n) % len(namespaces)]) for n, client in enumerate(self.clients)]
+        plans = list(itertools.product(self.clients, BUSY_OPERATIONS))
+        busy = [self._add_workflow(client, namespaces[(first + n) % len(namespaces)]) for n, (client, _) in enumerate(plans)]
 
         async def is_ready() -> bool:
             waiting = {workflow.client for workflow in self.workflows if workflow.namespace in namespaces and workflow.has_old_wait()}
@@ -87,7 +90,7 @@ class StockLoad:
 
         async with asyncio.TaskGroup() as tasks:
             await until("every client has an old wait", is_ready)
-            starts = [tasks.create_task(self._start(workflow, "charge:first")) for workflow in busy]
+            starts = [tasks.create_task(self._start(workflow, operation)) for workflow, (_, operation) in zip(busy, plans)]
             for workflow, start in zip(busy, starts):
                 if await start:
                     tasks.create_task(self._finish(workflow, partial(self._call_busily, workflow, has_ended)))

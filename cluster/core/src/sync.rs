@@ -107,6 +107,7 @@ impl MutableState {
         let operations = other.operation_attempts();
         let buffered = other.buffered_events();
         self.carry_transitions(other.transitions);
+        self.start.0.previous_run_id = other.start.0.previous_run_id;
         self.sync_non_history(NonHistoryState {
             operations,
             create_request_id: other.start.0.request_id,
@@ -119,6 +120,18 @@ impl MutableState {
             buffered,
             ..NonHistoryState::default()
         });
+    }
+
+    /// Records that the run takes its workflow id from `previous`. `None` when nothing changed.
+    pub fn follow(&mut self, previous: &RunId) -> Option<Delta> {
+        if self.start.predecessor() == Some(previous) {
+            return None;
+        }
+        self.start.0.previous_run_id = Some(previous.clone());
+        Some(Delta {
+            start: true,
+            ..Delta::default()
+        })
     }
 
     /// Whether the run lost its workflow id to another run: it is a zombie, or a conflict terminated it.

@@ -4,15 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway, guard::is_guarded};
+use cluster_runtime::SharedClock;
 use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
-use prost::Message;
-use proto_messages::temporal::api::{
-    enums::v1::UpdateWorkflowExecutionLifecycleStage,
-    workflowservice::v1::{
-        ExecuteMultiOperationRequest, execute_multi_operation_request::operation::Operation,
-    },
-};
+use proto_messages::meridian::history::v1::GatewayAttempt;
 use tokio::time::Instant;
 use tonic::{Code, Status, body::Body};
 
@@ -27,11 +22,12 @@ const OVERHEAD_BYTES: usize = 12 * 1024;
 /// `grpc-timeout` has room for eight digits.
 const TIMEOUT_MS_MAX: u128 = 99_999_999;
 
-#[derive(Clone)]
 pub(crate) struct Call {
     pub subject: Subject,
     pub kind: Kind,
     pub deadline: Option<Instant>,
+    /// The next attempt, for a write that clusters recognize by an id.
+    attempt: Option<GatewayAttempt>,
     uri: Uri,
     headers: HeaderMap,
     /// As the client has sent it.
@@ -42,6 +38,7 @@ impl Call {
     pub(crate) async fn read(
         request: Request<Body>,
         gateway: &HeaderValue,
+        clock: &SharedClock,
     ) -> Result<Self, Status> {
         let (mut head, body) = request.into_parts();
         let deadline = deadline::timeout_in(&head.headers).map(|timeout| Instant::now() + timeout);
@@ -54,10 +51,28 @@ impl Call {
             subject: method.subject(&message),
             kind: method.kind(&message),
             deadline,
+            attempt: method.is_deduplicated().then(|| GatewayAttempt {
+                received_time: clock.now_nanos(),
+                ..GatewayAttempt::default()
+            }),
             uri: head.uri,
             headers: head.headers,
             body,
         })
+    }
+
+    /// Makes later attempts say that an earlier one may have taken effect.
+    pub(crate) fn mark_repeated(&mut self) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.is_repeat = true;
+        }
+    }
+
+    /// Makes later attempts of an update return without waiting for a worker.
+    pub(crate) fn mark_draining(&mut self) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.is_draining = true;
+        }
     }
 
     /// The estimated memory that it takes while it is open.
@@ -74,25 +89,6 @@ impl Call {
         OVERHEAD_BYTES + headers.sum::<usize>() + subject + self.body.len()
     }
 
-    /// Returns this update-with-start, changed to wait only until the update is accepted. The SDK
-    /// then polls for the result, as it does when the cluster's own wait has ended.
-    pub(crate) fn until_accepted(&self) -> Option<Self> {
-        let mut request =
-            ExecuteMultiOperationRequest::decode(&*wire::message(&self.body)?).ok()?;
-        for one in &mut request.operations {
-            if let Some(Operation::UpdateWorkflow(update)) = &mut one.operation {
-                update
-                    .wait_policy
-                    .get_or_insert_default()
-                    .set_lifecycle_stage(UpdateWorkflowExecutionLifecycleStage::Accepted);
-            }
-        }
-        let mut call = self.clone();
-        call.body = wire::body(&request).into();
-        call.headers.remove(http::header::CONTENT_LENGTH);
-        Some(call)
-    }
-
     /// Builds the request of one attempt. It ends at the client's deadline, or after `limit`.
     pub(crate) fn request(&self, target: &Target, limit: Option<Duration>) -> Request<Body> {
         let mut headers = self.headers.clone();
@@ -105,6 +101,9 @@ impl Call {
                 deadline::GRPC_TIMEOUT,
                 text.try_into().expect("digits and a letter"),
             );
+        }
+        if let Some(attempt) = self.attempt {
+            gateway::mark_attempt(attempt, &mut headers);
         }
         if self.kind == Kind::TaskPoll && target.is_active {
             // In a switchover, the cluster then ends the poll without losing a task. If it forwarded

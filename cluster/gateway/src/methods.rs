@@ -97,6 +97,11 @@ impl Method {
         }
     }
 
+    /// Whether it is a write that clusters recognize by an id.
+    pub(crate) fn is_deduplicated(&self) -> bool {
+        !self.ids.is_empty()
+    }
+
     pub(crate) fn kind(&self, message: &[u8]) -> Kind {
         let has = |path: &FieldPath| wire::field(message, path).is_some();
         if !self.ids.iter().all(has) {

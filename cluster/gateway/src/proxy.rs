@@ -6,7 +6,7 @@ use std::{future::pending, time::Duration};
 
 use bytes::Bytes;
 use cluster_rpc::status;
-use cluster_runtime::{CancellationToken, retry::Policy};
+use cluster_runtime::{CancellationToken, SharedClock, retry::Policy};
 use http::{HeaderMap, HeaderValue, Request, Response, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -53,6 +53,7 @@ pub(crate) struct Proxy {
     pub routes: watch::Sender<Routes>,
     /// One permit for each byte.
     pub memory: Semaphore,
+    pub clock: SharedClock,
     pub hold_max: Duration,
     pub stopping: CancellationToken,
     pub metrics: GatewayMetrics,
@@ -71,7 +72,7 @@ impl Proxy {
     ) -> Result<Response<Body>, Status> {
         // The request, its reading and the recovery are boxed. A long poll would otherwise keep room
         // for them while it waits.
-        let call = Box::pin(Call::read(*{ request }, &self.name)).await?;
+        let mut call = Box::pin(Call::read(*{ request }, &self.name, &self.clock)).await?;
         let _memory = self.reserve(&call)?;
         let _open = Counted::new(&self.metrics.open);
         let target = choose_target(&self.routes.borrow(), &call);
@@ -90,7 +91,7 @@ impl Proxy {
             Box::pin(self.hold_poll(&call, failed)).await;
             return Ok(response(&()));
         }
-        Box::pin(self.recover(&call, failed)).await
+        Box::pin(self.recover(&mut call, failed)).await
     }
 
     fn reserve(&self, call: &Call) -> Result<SemaphorePermit<'_>, Status> {
@@ -144,21 +145,23 @@ impl Proxy {
 
     /// Ends a call that waits for a worker, in a way that makes the SDK continue at another gateway.
     /// Waiting could take 20 s, because the worker may have lost its only gateway too.
-    async fn hand_back(&self, call: &Call) -> Result<Response<Body>, Status> {
+    async fn hand_back(&self, call: &mut Call) -> Result<Response<Body>, Status> {
+        // The cluster returns the update's stage. SDKs poll for the result of an accepted update, and
+        // send an admitted one again, which the cluster then expects.
+        call.mark_draining();
+        let target = choose_target(&self.routes.borrow(), call);
+        if call.kind != Kind::Query
+            && let Some(target) = target
+            && let Ok(response) = self.attempt(call, target).await
+        {
+            return Ok(response);
+        }
         if call.kind == Kind::Update {
-            // The stage "admitted" promises nothing, so SDKs send the update again.
+            // Some SDKs retry an error only in a call's first ten seconds. This stage promises nothing.
             return Ok(response(&UpdateWorkflowExecutionResponse {
                 stage: UpdateWorkflowExecutionLifecycleStage::Admitted.into(),
                 ..Default::default()
             }));
-        }
-        // Some SDKs retry an error only in a call's first ten seconds. By then an update is accepted.
-        let target = choose_target(&self.routes.borrow(), call);
-        if call.kind == Kind::UpdateWithStart
-            && let Some((call, target)) = call.until_accepted().zip(target)
-            && let Ok(response) = self.attempt(&call, target).await
-        {
-            return Ok(response);
         }
         Err(Status::unavailable("the gateway is stopping"))
     }
@@ -166,20 +169,18 @@ impl Proxy {
     /// Holds and repeats a call until it has a response, or may wait no longer.
     async fn recover(
         &self,
-        call: &Call,
+        call: &mut Call,
         mut failed: Option<Failed>,
     ) -> Result<Response<Body>, Status> {
         let end = self.end_of_hold(call);
         let mut backoff = BACKOFF.pauses();
         loop {
-            if call.kind == Kind::AtMostOnce
-                && let Some(Failed {
-                    failure: Failure::Unknown(status),
-                    ..
-                }) = failed
-            {
-                self.metrics.unknown_outcome.inc();
-                return Err(status);
+            if let Some(Failure::Unknown(status)) = failed.as_ref().map(|failed| &failed.failure) {
+                if call.kind == Kind::AtMostOnce {
+                    self.metrics.unknown_outcome.inc();
+                    return Err(status.clone());
+                }
+                call.mark_repeated();
             }
             if self.stopping.is_cancelled()
                 && matches!(

@@ -7,7 +7,7 @@ use proto_messages::temporal::api::failure::v1::Failure;
 use cluster_core::{
     DecisionContext, MutableState, Refusal, Request, Transition, component::close::Terminate,
 };
-use cluster_shard::{OwnedDecisionContext, Shard, Txn, UpdateError, Updated};
+use cluster_shard::{OwnedDecisionContext, PossibleDuplicate, Shard, Txn, UpdateError, Updated};
 
 use crate::error::HistoryError;
 
@@ -28,13 +28,24 @@ pub fn new_run_id(ctx: &DecisionContext<'_>) -> RunId {
 }
 
 /// Changes one existing run; an empty run id means the current one.
-pub async fn update<T: Send + 'static>(
+pub fn update<T: Send + 'static>(
     shard: &Shard,
     key: &RunKey,
     decide: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>
     + Send,
+) -> impl Future<Output = Result<Updated<T>, UpdateError>> {
+    update_once(shard, key, None, decide)
+}
+
+/// Like [`update`], for a request that an earlier run may have taken.
+pub async fn update_once<T: Send + 'static>(
+    shard: &Shard,
+    key: &RunKey,
+    duplicate: Option<PossibleDuplicate<'_>>,
+    decide: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>
+    + Send,
 ) -> Result<Updated<T>, UpdateError> {
-    let ended = shard.update(key, decide).await;
+    let ended = shard.update_once(key, duplicate, decide).await;
     if let Err(UpdateError::Refused(Refusal::HistoryLimitExceeded(failure))) = &ended {
         Box::pin(terminate_over_limit(shard, key, failure)).await?;
     }

@@ -6,6 +6,7 @@ use proto_ids::{
     FormatLevel, NamespaceId, RunKey, Timestamp,
     mutant::{self, Mutant},
 };
+use proto_messages::meridian::history::v1::GatewayAttempt;
 use tonic::Status;
 
 use cluster_core::{
@@ -16,7 +17,7 @@ use cluster_runtime::{
     Metrics, Overload, Settings, SharedClock, Tasks,
     overload::{Class, InFlight},
 };
-use cluster_shard::{CommitProbe, Shard, Shards, Updated};
+use cluster_shard::{CommitProbe, DedupId, PossibleDuplicate, Shard, Shards, Updated};
 use namespaces::{Clusters, Namespace, Registry};
 
 use crate::{
@@ -25,6 +26,8 @@ use crate::{
     completion_pages::CompletionPages,
     deliveries::Deliveries,
     error::{self, HistoryError},
+    expected_updates::ExpectedUpdates,
+    gateway_attempt::duplicates_since,
     message_waiters::MessageWaiters,
     metrics::Meters,
     query_registry::QueryRegistry,
@@ -65,6 +68,8 @@ pub struct Engine {
     pub queries: QueryRegistry,
     /// Callers that wait for a worker's answer to a message.
     pub message_waiters: MessageWaiters,
+    /// Updates that SDKs are about to send again.
+    pub expected_updates: ExpectedUpdates,
     /// Completions of workflow tasks that wait for their last page.
     pub completion_pages: CompletionPages,
     /// Started tasks whose responses wait for a standby.
@@ -85,6 +90,7 @@ impl Engine {
             attempts: AttemptMeters::new(&deps.metrics),
             queries: QueryRegistry::default(),
             message_waiters: MessageWaiters::default(),
+            expected_updates: ExpectedUpdates::default(),
             completion_pages: CompletionPages::default(),
             deliveries: Deliveries::new(deps.registry.clone(), deps.tasks.clone()),
             probe: CommitProbe::start(deps.shards.clone()),
@@ -173,6 +179,23 @@ impl Engine {
         + Send,
     ) -> Result<Updated<T>, Status> {
         change::update(shard, key, decide)
+            .await
+            .map_err(|e| error::status(e.into(), key))
+    }
+
+    /// Like [`Self::update`], for a write that a gateway may send more than once.
+    pub async fn update_once<T: Send + 'static>(
+        &self,
+        shard: &Shard,
+        key: &RunKey,
+        attempt: Option<GatewayAttempt>,
+        id: DedupId<'_>,
+        decide: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>
+        + Send,
+    ) -> Result<Updated<T>, Status> {
+        let duplicate =
+            duplicates_since(attempt, self.now()).map(|since| PossibleDuplicate { id, since });
+        change::update_once(shard, key, duplicate, decide)
             .await
             .map_err(|e| error::status(e.into(), key))
     }

@@ -16,6 +16,8 @@ mod deliveries;
 mod engine;
 mod error;
 mod events;
+mod expected_updates;
+mod gateway_attempt;
 mod message_waiters;
 mod metrics;
 mod poll;

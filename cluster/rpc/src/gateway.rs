@@ -10,9 +10,10 @@ use certs::{Issuers, Peer, ServerTls};
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use proto_ids::maps::HashMap;
+use proto_messages::meridian::history::v1::GatewayAttempt;
 use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;
-use tonic::Status;
+use tonic::{Status, metadata::MetadataMap};
 
 use crate::{guard::AuthenticatedPeer, serve::ShownCertificates};
 
@@ -24,6 +25,13 @@ pub const NAME_BYTES_MAX: usize = 300;
 const NAME: HeaderName = HeaderName::from_static("meridian-gateway");
 /// Base64 of each certificate, separated by commas. The client's own comes first.
 const CHAIN: HeaderName = HeaderName::from_static("meridian-client-certificates");
+/// When the gateway received a write that it may repeat, in Unix nanoseconds. Unlike the headers
+/// above, this one and the next two stay in a call that a standby forwards.
+const RECEIVED: &str = "meridian-gateway-received";
+/// Present in every attempt but the first.
+const REPEAT: &str = "meridian-gateway-repeat";
+/// Present in the last attempt of a gateway that is stopping.
+const DRAINING: &str = "meridian-gateway-draining";
 const CLIENTS_MAX: usize = 1_024;
 
 /// In the extensions of a call that a gateway makes for a client. Any caller can claim to be a
@@ -62,6 +70,27 @@ pub fn mark(gateway: &HeaderValue, headers: &mut HeaderMap, extensions: &Extensi
     {
         headers.insert(CHAIN, chain.clone());
     }
+}
+
+/// Describes one attempt of a write that clusters deduplicate by its id.
+pub fn mark_attempt(attempt: GatewayAttempt, headers: &mut HeaderMap) {
+    headers.insert(RECEIVED, attempt.received_time.into());
+    if attempt.is_draining {
+        headers.insert(DRAINING, HeaderValue::from_static("true"));
+    }
+    if attempt.is_repeat {
+        headers.insert(REPEAT, HeaderValue::from_static("true"));
+    }
+}
+
+/// Reads what [`mark_attempt`] has set. Any caller may set it, because it only deduplicates the
+/// caller's own request.
+pub fn attempt_in(headers: &MetadataMap) -> Option<GatewayAttempt> {
+    Some(GatewayAttempt {
+        received_time: headers.get(RECEIVED)?.to_str().ok()?.parse().ok()?,
+        is_repeat: headers.contains_key(REPEAT),
+        is_draining: headers.contains_key(DRAINING),
+    })
 }
 
 /// Whether a text can be a gateway's name.

@@ -88,5 +88,5 @@ pub use scrub::{Scrub, Scrubbed};
 pub use shard::Shard;
 pub use tombstones::{TOMBSTONES, tombstones};
 pub use transact::Updated;
-pub use txn::{Announcement, CurrentChange, OwnedDecisionContext, Txn};
+pub use txn::{Announcement, CurrentChange, DedupId, OwnedDecisionContext, PossibleDuplicate, Txn};
 pub use write_stats::NamespaceWriteStats;

@@ -11,7 +11,7 @@ use crate::{
     error::{Ended, ReadError, ShardError, TxnError, UpdateError},
     record,
     shard::{Shard, key_of},
-    txn::{Announcement, Mode, Txn},
+    txn::{Announcement, Mode, PossibleDuplicate, Txn},
 };
 
 /// The result of an update.
@@ -98,19 +98,31 @@ impl Shard {
         key: &RunKey,
         f: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>,
     ) -> impl Future<Output = Result<Updated<T>, UpdateError>> {
+        self.update_once(key, None, f)
+    }
+
+    /// Like [`Self::update`], but a request for the current run goes to an earlier run that has
+    /// already taken it. That run responds as it does to any duplicate.
+    pub fn update_once<T>(
+        &self,
+        key: &RunKey,
+        duplicate: Option<PossibleDuplicate<'_>>,
+        f: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>,
+    ) -> impl Future<Output = Result<Updated<T>, UpdateError>> {
         let span = tracing::debug_span!("update", shard = %self.id(), namespace = %key.namespace_id,
             workflow_id = %key.workflow_id, run_id = %key.run_id);
-        self.update_in_span(key, f).instrument(span)
+        self.update_in_span(key, duplicate, f).instrument(span)
     }
 
     async fn update_in_span<T>(
         &self,
         key: &RunKey,
+        duplicate: Option<PossibleDuplicate<'_>>,
         f: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>,
     ) -> Result<Updated<T>, UpdateError> {
         let key_of_workflow = key_of(&key.namespace_id, &key.workflow_id);
         let mut txn = Txn::begin::<Ended>(self, key_of_workflow, Mode::Active).await?;
-        let result = decide(&mut txn, &key.run_id, f).await;
+        let result = decide(&mut txn, &key.run_id, duplicate, f).await;
         let ended = match result {
             Ok(decided) => txn.end(decided).await,
             Err(error) => {
@@ -172,15 +184,19 @@ type Decided<T> = Result<Updated<T>, Ended>;
 async fn decide<T>(
     txn: &mut Txn,
     run_id: &RunId,
+    duplicate: Option<PossibleDuplicate<'_>>,
     f: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>,
 ) -> Result<Decided<T>, ShardError> {
-    let run_id = if run_id.is_empty() {
-        match txn.current().await? {
-            Some(current) => current.run_id,
-            None => return Ok(Err(Ended::NotFound)),
-        }
-    } else {
+    let run_id = if !run_id.is_empty() {
         run_id.clone()
+    } else if let Some(request) = duplicate
+        && let Some(taker) = Box::pin(txn.earlier_taker(request)).await?
+    {
+        taker
+    } else if let Some(current) = txn.current().await? {
+        current.run_id
+    } else {
+        return Ok(Err(Ended::NotFound));
     };
     let context = txn.decision_context();
     let Some(ms) = txn.run(&run_id).await? else {

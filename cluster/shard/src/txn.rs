@@ -25,11 +25,13 @@ mod current;
 mod handed_out;
 mod locked;
 mod overwrite;
+mod recent_runs;
 mod staged;
 mod stored_rows;
 mod submit;
 
 pub use announcement::Announcement;
+pub use recent_runs::{DedupId, PossibleDuplicate};
 
 use handed_out::HandedOut;
 pub(crate) use locked::Locked;

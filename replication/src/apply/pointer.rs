@@ -58,6 +58,17 @@ pub(super) async fn update_current_run(
         }
         (Arbitration::Takes(_) | Arbitration::Current, _) => {}
     }
+    if let Some(previous) = current_id.filter(|current| current != run_id)
+        && let Some(delta) = loaded(txn, run_id).await?.follow(&previous)
+    {
+        txn.put(
+            run_id,
+            Transition {
+                delta,
+                ..Transition::default()
+            },
+        )?;
+    }
     take_place(txn, run_id).await?;
     Ok(lost)
 }

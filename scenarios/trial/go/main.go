@@ -32,8 +32,12 @@ type State struct {
 }
 
 // Account runs its input and then its signals as operations, until one is "close".
-func Account(ctx workflow.Context, operations []string) (State, error) {
-	state := State{[]string{}, []string{}, []string{}}
+// After "renew", it continues as new whenever it has taken a write, and carries its state.
+func Account(ctx workflow.Context, operations []string, carried *State) (State, error) {
+	state := *cmp.Or(carried, &State{[]string{}, []string{}, []string{}})
+	writes := func() int { return len(state.Signals) + len(state.Updates) }
+	carriedWrites := writes()
+	renews := false
 	pending := slices.Clone(operations)
 	if err := workflow.SetQueryHandler(ctx, "state", func() (State, error) { return state, nil }); err != nil {
 		return state, err
@@ -53,15 +57,24 @@ func Account(ctx workflow.Context, operations []string) (State, error) {
 		}
 	})
 	for {
-		if err := workflow.Await(ctx, func() bool { return len(pending) > 0 }); err != nil {
+		if err := workflow.Await(ctx, func() bool { return len(pending) > 0 || renews && writes() > carriedWrites }); err != nil {
 			return state, err
+		}
+		if len(pending) == 0 {
+			// The handlers of this workflow task must run first, or their writes would be dropped.
+			err := workflow.Await(ctx, func() bool {
+				return workflow.GetSignalChannel(ctx, "submit").Len() == 0 && workflow.AllHandlersFinished(ctx)
+			})
+			return state, cmp.Or(err, workflow.NewContinueAsNewError(ctx, Account, append([]string{"renew:"}, pending...), &state))
 		}
 		kind, key, _ := strings.Cut(pending[0], ":")
 		pending = pending[1:]
 		if kind == "close" {
 			return state, nil
 		}
-		if kind != "note" {
+		if kind == "renew" {
+			renews = true
+		} else if kind != "note" {
 			result, err := execute(ctx, kind, key)
 			if err != nil {
 				return state, err
@@ -81,7 +94,7 @@ func execute(ctx workflow.Context, kind, key string) (result string, err error) 
 		id := workflow.GetInfo(ctx).WorkflowExecution.ID + "." + key
 		ctx = workflow.WithChildOptions(ctx, workflow.ChildWorkflowOptions{WorkflowID: id})
 		var child State
-		if workflow.ExecuteChildWorkflow(ctx, Account, []string{"charge:" + key, "close:"}).Get(ctx, &child) != nil {
+		if workflow.ExecuteChildWorkflow(ctx, "Account", []string{"charge:" + key, "close:"}).Get(ctx, &child) != nil {
 			return "child failed", nil
 		}
 		return child.Results[0], nil

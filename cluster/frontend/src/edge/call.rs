@@ -3,8 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_authorization::Caller;
-use cluster_rpc::{Connection, Gated, deadline, gateway::ThroughGateway, guard::AuthenticatedPeer};
+use cluster_rpc::{
+    Connection, Gated, deadline,
+    gateway::{self, ThroughGateway},
+    guard::AuthenticatedPeer,
+};
 use namespaces::Namespace;
+use proto_messages::meridian::history::v1::GatewayAttempt;
 use tokio::time::Instant;
 use tonic::{Extensions, Request, metadata::MetadataMap};
 
@@ -58,6 +63,10 @@ impl IncomingCall {
 }
 
 impl Call {
+    pub(crate) fn gateway_attempt(&self) -> Option<GatewayAttempt> {
+        gateway::attempt_in(&self.headers)
+    }
+
     /// A request to another service that ends when the caller stops waiting.
     pub(crate) fn onward<T>(&self, message: T) -> Request<T> {
         self.onward_within(message, Duration::ZERO)

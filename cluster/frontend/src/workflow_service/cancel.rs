@@ -32,6 +32,7 @@ impl Serve for RequestCancelWorkflowExecutionRequest {
         }
         let request = history::RequestCancelWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
             ..Default::default()
         };

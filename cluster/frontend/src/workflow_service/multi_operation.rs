@@ -143,6 +143,7 @@ impl Serve for ExecuteMultiOperationRequest {
         }
         let request = history::ExecuteMultiOperationRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             start: Some(both.start),
             update: Some(both.update),
         };

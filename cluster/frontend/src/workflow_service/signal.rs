@@ -33,6 +33,7 @@ impl Serve for SignalWorkflowExecutionRequest {
         }
         let request = history::SignalWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
             ..Default::default()
         };

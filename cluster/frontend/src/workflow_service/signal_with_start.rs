@@ -81,6 +81,7 @@ impl Serve for SignalWithStartWorkflowExecutionRequest {
         }
         let request = history::SignalWithStartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history

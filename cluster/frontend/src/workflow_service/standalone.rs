@@ -62,6 +62,7 @@ impl Serve for StartActivityExecutionRequest {
         let (run, activity) = standalone::start(self);
         let request = history::StartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(run),
             activity: Some(activity),
             ..Default::default()

@@ -102,6 +102,7 @@ impl Serve for StartWorkflowExecutionRequest {
         }
         let request = history::StartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
             ..Default::default()
         };

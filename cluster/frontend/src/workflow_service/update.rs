@@ -99,6 +99,7 @@ impl Serve for UpdateWorkflowExecutionRequest {
         }
         let request = history::UpdateWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         let send = || {

@@ -5,6 +5,7 @@ use proto_messages::meridian::history::v1::{Empty, RequestCancelWorkflowExecutio
 use tonic::Status;
 
 use cluster_core::{Refusal, component::cancel::RequestCancel};
+use cluster_shard::DedupId;
 
 use crate::{api, engine::Engine};
 
@@ -21,7 +22,7 @@ pub async fn cancel(
     let core_request = RequestCancel {
         reason: public.reason,
         identity: public.identity,
-        request_id: public.request_id,
+        request_id: public.request_id.clone(),
         external: request
             .external_execution
             .map(|execution| (execution, initiated)),
@@ -29,7 +30,8 @@ pub async fn cancel(
         links: public.links,
     };
     let chain = public.first_execution_run_id;
-    let decided = engine.update(&shard, &key, |ms, ctx| {
+    let id = DedupId::Cancel(&public.request_id);
+    let decided = engine.update_once(&shard, &key, request.gateway_attempt, id, |ms, ctx| {
         let is_other = !chain.is_empty() && ms.start.first_run_id.as_str() != chain;
         if is_other && ms.is_running() {
             return Err(Refusal::FirstRunMismatch);

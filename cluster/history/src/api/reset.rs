@@ -211,7 +211,10 @@ async fn decide(
     }
     // The current run ends before the new one begins; other clusters order the two by that.
     let ending = txn.decision_context();
-    let new = make(txn, found.base.clone(), found, api_request).await?;
+    let mut new = make(txn, found.base.clone(), found, api_request).await?;
+    if let Some(current) = &current {
+        new.mutable_state.follow(&current.run_id);
+    }
     let new_run_id = new.mutable_state.key.run_id.clone();
     let mut ended = None;
     if let Some(current) = current

@@ -7,6 +7,7 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{DecisionContext, MutableState, Transition, component::signal::Signal};
+use cluster_shard::DedupId;
 
 use crate::{
     api::{self, link},
@@ -47,7 +48,10 @@ pub async fn signal(
         Ok((transition, ()))
     };
     let shard = engine.shard_of(&key).await?;
-    let signalled = engine.update(&shard, &key, decide).await?;
+    let id = DedupId::Signal(&request_id);
+    let signalled = engine
+        .update_once(&shard, &key, request.gateway_attempt, id, decide)
+        .await?;
     let event_type = EventType::WorkflowExecutionSignaled;
     let run_id = &signalled.run_id;
     let link = link::to_request(&key, run_id, &public.namespace, request_id, event_type);

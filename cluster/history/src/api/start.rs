@@ -10,7 +10,7 @@ mod with_update;
 
 use std::time::Duration;
 
-use proto_ids::{RunId, RunKey};
+use proto_ids::{RunId, RunKey, Timestamp};
 use proto_messages::{
     meridian::history::v1 as internal,
     temporal::api::{
@@ -34,12 +34,13 @@ use cluster_core::{
     payload,
 };
 use cluster_rpc::status;
-use cluster_shard::{CurrentChange, CurrentRecord, Shard, Txn};
+use cluster_shard::{CurrentChange, CurrentRecord, DedupId, Shard, Txn};
 
 use crate::{
     api, change,
     engine::Engine,
     error::{self, HistoryError},
+    gateway_attempt::duplicates_since,
     poll::{Extent, TaskView},
     settings,
 };
@@ -59,6 +60,8 @@ struct StartParams {
     parent_branch: Vec<VersionItem>,
     /// Runs of one id keep a least interval.
     is_paced: bool,
+    /// Set if another attempt of the call may have taken effect since this time.
+    duplicates_since: Option<Timestamp>,
 }
 
 /// How a start ended.
@@ -100,6 +103,7 @@ pub async fn start(
         api_request,
         backoff,
         WorkflowIdConflictPolicy::Fail,
+        request.gateway_attempt,
     );
     if let Some(mut parent_execution) = request.parent {
         params.start.versioning = parent_execution.versioning.take();
@@ -147,6 +151,7 @@ pub async fn signal_with_start(
         answer::start_request(api_request),
         None,
         use_existing,
+        request.gateway_attempt,
     );
     params.signal = Some(signal);
     let shard = engine.shard_of(&params.key).await?;
@@ -183,9 +188,13 @@ async fn run(engine: &Engine, shard: &Shard, params: Box<StartParams>) -> Result
 
 async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, HistoryError> {
     let Some(current) = txn.current().await? else {
-        return make(txn, *params);
+        return make(txn, *params, None);
     };
     if let Some(started) = retried::find(txn, &params, &current).await? {
+        return Ok(started);
+    }
+    let id = DedupId::Start(&params.policies.request_id);
+    if let Some(started) = retried::in_earlier_run(txn, &params, id).await? {
         return Ok(started);
     }
     let mut action = policy::start_action(&params.policies, &current, &params.key);
@@ -198,7 +207,7 @@ async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, 
         );
     }
     match action {
-        StartAction::Create => make(txn, *params),
+        StartAction::Create => make(txn, *params, Some(&current)),
         StartAction::Deduplicate => Ok(Started::existing(&current, true)),
         StartAction::UseExisting if params.signal.is_some() => {
             Box::pin(signal_existing(txn, *params, &current)).await
@@ -207,9 +216,11 @@ async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, 
         StartAction::TerminateExisting => {
             params.key.run_id = change::new_run_id(&txn.decision_context().borrowed());
             end_existing(txn, &params, &current).await?;
-            make(txn, *params)
+            make(txn, *params, Some(&current))
         }
-        StartAction::Reject(_) if orphan::end(txn, &params, &current).await? => make(txn, *params),
+        StartAction::Reject(_) if orphan::end(txn, &params, &current).await? => {
+            make(txn, *params, Some(&current))
+        }
         StartAction::Reject(status) | StartAction::Later(status) => {
             Err(HistoryError::Status(*status))
         }
@@ -217,7 +228,11 @@ async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, 
 }
 
 /// Makes the new run.
-fn make(txn: &mut Txn, params: StartParams) -> Result<Started, HistoryError> {
+fn make(
+    txn: &mut Txn,
+    params: StartParams,
+    previous: Option<&CurrentRecord>,
+) -> Result<Started, HistoryError> {
     let StartParams {
         key,
         mut start,
@@ -237,6 +252,9 @@ fn make(txn: &mut Txn, params: StartParams) -> Result<Started, HistoryError> {
     };
     start.signal = signal;
     let (mut ms, transition) = MutableState::start(start, &ctx).map_err(HistoryError::Refused)?;
+    if let Some(previous) = previous {
+        ms.follow(&previous.run_id);
+    }
     if let Some(update) = update {
         // It waits in memory for the first workflow task, so there is nothing of it to store.
         ms.handle(update, &ctx).map_err(HistoryError::Refused)?;
@@ -345,6 +363,7 @@ impl StartParams {
         request: public::StartWorkflowExecutionRequest,
         backoff: Option<Duration>,
         default_conflict: WorkflowIdConflictPolicy,
+        attempt: Option<internal::GatewayAttempt>,
     ) -> Self {
         let policies = policy::IdPolicies::of(&request, default_conflict);
         let is_paced =
@@ -366,6 +385,7 @@ impl StartParams {
             update: None,
             parent_branch: Vec::new(),
             is_paced,
+            duplicates_since: duplicates_since(attempt, engine.now()),
         }
     }
 }

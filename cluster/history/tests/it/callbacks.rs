@@ -220,6 +220,7 @@ async fn a_target_learns_the_outcome_of_an_update_or_that_its_run_ended_first() 
         let call = UpdateWorkflowExecutionRequest {
             namespace_id: NS.into(),
             request: Some(request),
+            gateway_attempt: None,
         };
         let work = async {
             let task = world.poll().await;

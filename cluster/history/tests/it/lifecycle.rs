@@ -201,6 +201,7 @@ async fn signal_with_start_starts_once() {
         let call = history::SignalWithStartWorkflowExecutionRequest {
             namespace_id: NS.into(),
             request: Some(request),
+            gateway_attempt: None,
         };
         let answer = world
             .history

@@ -42,6 +42,7 @@ async fn a_retried_signal_with_start_finds_the_closed_run() {
         let call = history::SignalWithStartWorkflowExecutionRequest {
             namespace_id: NS.into(),
             request: Some(request),
+            gateway_attempt: None,
         };
         let response = world
             .history

@@ -96,6 +96,7 @@ async fn a_shutdown_moves_a_speculative_task_with_its_update() {
         .update_workflow_execution(history::UpdateWorkflowExecutionRequest {
             namespace_id: NS.into(),
             request: Some(update_request("run", "u", Stage::Accepted)),
+            gateway_attempt: None,
         });
     let worker = async {
         tokio::time::sleep(Duration::from_secs(1)).await;

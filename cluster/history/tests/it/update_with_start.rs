@@ -43,6 +43,7 @@ fn send(
             ..start_request("w")
         }),
         update: Some(update_request("w", update, Stage::Completed)),
+        gateway_attempt: None,
     };
     let world = world.clone();
     tokio::spawn(async move {

@@ -73,6 +73,7 @@ fn send(world: &Arc<World>, id: &str, update_id: &str, stage: Stage) -> JoinHand
     let call = history::UpdateWorkflowExecutionRequest {
         namespace_id: NS.into(),
         request: Some(update_request(id, update_id, stage)),
+        gateway_attempt: None,
     };
     let world = world.clone();
     tokio::spawn(async move { world.history.update_workflow_execution(call).await })

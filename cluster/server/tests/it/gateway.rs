@@ -29,6 +29,7 @@ use crate::{
 };
 
 mod access;
+mod closed_runs;
 
 pub struct Running {
     ports: Gateway,
@@ -107,14 +108,7 @@ impl Running {
     }
 
     fn update(&self, id: &str) -> JoinHandle<Result<api::UpdateWorkflowExecutionResponse, Status>> {
-        let mut request = api::UpdateWorkflowExecutionRequest {
-            namespace: "orders".into(),
-            workflow_execution: workflow(),
-            ..Default::default()
-        };
-        let update = request.request.get_or_insert_default();
-        update.meta.get_or_insert_default().update_id = id.into();
-        update.input.get_or_insert_default().name = "pay".into();
+        let request = update_request(id);
         let mut client = self.client();
         tokio::spawn(async move {
             Ok(client
@@ -204,6 +198,18 @@ fn workflow() -> Option<WorkflowExecution> {
         workflow_id: "a".into(),
         run_id: String::new(),
     })
+}
+
+fn update_request(id: &str) -> api::UpdateWorkflowExecutionRequest {
+    let mut request = api::UpdateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: workflow(),
+        ..Default::default()
+    };
+    let update = request.request.get_or_insert_default();
+    update.meta.get_or_insert_default().update_id = id.into();
+    update.input.get_or_insert_default().name = "pay".into();
+    request
 }
 
 fn history_request() -> api::GetWorkflowExecutionHistoryRequest {

@@ -154,6 +154,7 @@ fn start(v: &mut Values) -> StartInfo {
         carried: None,
         clock: 0,
         base: None,
+        previous_run_id: None,
     }
 }
 

@@ -107,6 +107,7 @@ impl MutableState {
                 search_attributes: a.search_attributes.clone(),
             }),
             clock: event.task_id,
+            previous_run_id: None,
             base: None,
         };
         self.execution_info.0.status = WorkflowExecutionStatus::Running;

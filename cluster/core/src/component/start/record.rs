@@ -45,6 +45,7 @@ pub(crate) fn encode(s: &StartInfo) -> Vec<u8> {
             search_attributes: c.search_attributes.clone(),
         }),
         clock: s.clock,
+        previous_run_id: s.previous_run_id.clone().unwrap_or_default().into(),
         base: s.base.as_ref().map(|base| stored::BaseRun {
             run_id: base.run_id.to_string(),
             event_id: base.last_shared.event_id.get(),
@@ -87,6 +88,7 @@ pub(crate) fn decode(data: &[u8]) -> Result<StartInfo, RecordError> {
             search_attributes: c.search_attributes,
         }),
         clock: s.clock,
+        previous_run_id: (!s.previous_run_id.is_empty()).then(|| s.previous_run_id.into()),
         base: s.base.map(|base| BaseRun {
             run_id: base.run_id.into(),
             last_shared: VersionItem {

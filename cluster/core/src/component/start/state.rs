@@ -75,9 +75,18 @@ pub struct StartInfo {
     pub carried: Option<Carried>,
     /// What a reset made the run of. No event tells for certain where the two part: the cluster that made it does.
     pub base: Option<BaseRun>,
+    /// The workflow id's current run before this one, unless this run continues it. Each cluster
+    /// records the order that it has seen, so this is neither replicated nor compared.
+    pub previous_run_id: Option<RunId>,
 }
 
 impl StartInfo {
+    /// The run that had the workflow id before this one, if it is known.
+    pub fn predecessor(&self) -> Option<&RunId> {
+        let continued = (!self.continued_run_id.is_empty()).then_some(&self.continued_run_id);
+        self.previous_run_id.as_ref().or(continued)
+    }
+
     /// Whether `execution` is the run's parent. A caller that names no run means the one recorded.
     pub(crate) fn is_parent(&self, execution: &WorkflowExecution) -> bool {
         self.parent.as_ref().is_some_and(|parent| {

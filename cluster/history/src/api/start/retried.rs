@@ -1,6 +1,6 @@
 //! Recognises a retried start whose request id is not the one that created the current run.
 
-use cluster_shard::{CurrentRecord, Txn};
+use cluster_shard::{CurrentRecord, DedupId, PossibleDuplicate, Txn};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 
 use super::{StartParams, Started};
@@ -41,4 +41,29 @@ pub(super) async fn find(
     let original = txn.peek(&original).await?;
     let is_retried = original.is_some_and(|run| run.start.request_id == id);
     Ok(is_retried.then(|| Started::existing(current, true)))
+}
+
+/// Returns the response if another attempt of a gateway reached a run before the current one.
+pub(super) async fn in_earlier_run(
+    txn: &mut Txn,
+    params: &StartParams,
+    id: DedupId<'_>,
+) -> Result<Option<Started>, HistoryError> {
+    let Some(since) = params.duplicates_since else {
+        return Ok(None);
+    };
+    let Some(run_id) = Box::pin(txn.earlier_taker(PossibleDuplicate { id, since })).await? else {
+        return Ok(None);
+    };
+    let request_id = &params.policies.request_id;
+    let run = txn.peek(&run_id).await?.ok_or(HistoryError::NoRun)?;
+    Ok(Some(Started {
+        run_id,
+        first_run_id: run.start.first_run_id.clone(),
+        is_new: false,
+        is_repeated: run.start.request_id == *request_id,
+        attached_request_id: run.has_attached(request_id).then(|| request_id.clone()),
+        status: run.execution_info.status,
+        task: None,
+    }))
 }

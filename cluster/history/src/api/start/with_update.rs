@@ -7,7 +7,7 @@ use proto_ids::RunKey;
 use proto_messages::{
     meridian::history::v1 as internal,
     temporal::api::{
-        enums::v1::WorkflowIdConflictPolicy,
+        enums::v1::{UpdateWorkflowExecutionLifecycleStage as Stage, WorkflowIdConflictPolicy},
         errordetails::v1::NamespaceNotActiveFailure,
         update::v1::Request as UpdateRequest,
         workflowservice::v1::{
@@ -20,9 +20,9 @@ use tonic::{Code, Status};
 
 use cluster_core::component::update::UpdateStage;
 use cluster_rpc::status;
-use cluster_shard::{CurrentRecord, Shard, Txn};
+use cluster_shard::{CurrentRecord, DedupId, Shard, Txn};
 
-use super::{StartParams, Started, answer, attach, decide, key};
+use super::{StartParams, Started, answer, attach, decide, key, retried};
 use crate::{
     api::{
         self,
@@ -44,6 +44,7 @@ struct UpdateWithStart<'a> {
     key: &'a RunKey,
     start: &'a public::StartWorkflowExecutionRequest,
     update: &'a UpdateRequest,
+    gateway_attempt: Option<internal::GatewayAttempt>,
 }
 
 /// The run that has the update, and the wait for the worker's answer.
@@ -65,12 +66,21 @@ pub async fn update_with_start(
     let update = api::required(update_request.request)?;
     let key = key(&request.namespace_id, &start.workflow_id)?;
     let shard = engine.shard_of(&key).await?;
+    let update_id = update.meta.as_ref().map_or("", |m| &m.update_id);
+    let expected = &engine.expected_updates;
+    let attempt = expected.resume(&key, update_id, request.gateway_attempt);
+    let stage = if attempt.is_some_and(|attempt| attempt.is_draining) {
+        Stage::Admitted
+    } else {
+        wait_policy.lifecycle_stage()
+    };
     let call = UpdateWithStart {
         engine,
         shard: &shard,
         key: &key,
         start: &start,
         update: &update,
+        gateway_attempt: attempt,
     };
     // The run that this call made, if it did: the answers of later attempts tell of it too.
     let mut is_new = false;
@@ -80,10 +90,10 @@ pub async fn update_with_start(
         is_new |= placed.started.is_new;
         placed.started.is_new = is_new;
         let (run, waiter) = (&placed.run, &mut placed.waiter);
-        let stage = wait_policy.lifecycle_stage();
         let waited = wait(engine, &shard, run, call.update_id(), stage, waiter).await;
         let failed = match waited {
             Ok(Waited::Reached(reached)) => {
+                expected.record(&key, update_id, attempt, reached.stage);
                 let updated = update_answer(&start.namespace, run, &update, *reached);
                 let started = answer::started(&shard, run, &start.namespace, placed.started);
                 return Ok(both(started.await?, updated));
@@ -132,6 +142,7 @@ impl UpdateWithStart<'_> {
             self.start.clone(),
             None,
             WorkflowIdConflictPolicy::Fail,
+            self.gateway_attempt,
         );
         let decide = async |txn: &mut Txn| {
             let found = match txn.current().await? {
@@ -182,6 +193,10 @@ impl UpdateWithStart<'_> {
         params: &StartParams,
         current: &CurrentRecord,
     ) -> Result<Option<Result<Started, HistoryError>>, HistoryError> {
+        let id = DedupId::Update(self.update_id());
+        if let Some(started) = retried::in_earlier_run(txn, params, id).await? {
+            return Ok(Some(Ok(started)));
+        }
         let Some(ms) = txn.peek(&current.run_id).await? else {
             return Ok(None);
         };

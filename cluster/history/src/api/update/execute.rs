@@ -3,7 +3,7 @@
 
 use proto_ids::{RunId, RunKey};
 use proto_messages::{
-    meridian::history::v1::UpdateWorkflowExecutionRequest,
+    meridian::history::v1::{GatewayAttempt, UpdateWorkflowExecutionRequest},
     temporal::api::{
         common::v1::{Link, link},
         enums::v1::{EventType, UpdateWorkflowExecutionLifecycleStage as Stage},
@@ -15,7 +15,7 @@ use tonic::Status;
 
 use cluster_core::{Refusal, component::update::UpdateStage};
 use cluster_rpc::status;
-use cluster_shard::Shard;
+use cluster_shard::{DedupId, Shard};
 
 use super::wait::{Reached, Waited, wait};
 use crate::{api, engine::Engine, message_waiters::MessageWaiter, poll::execution};
@@ -39,20 +39,25 @@ pub async fn update(
     let first_run_id = RunId::new(api_request.first_execution_run_id.as_str());
     let policy = api_request.wait_policy.unwrap_or_default();
     let wanted = match policy.lifecycle_stage() {
+        _ if request.gateway_attempt.is_some_and(|a| a.is_draining) => Stage::Admitted,
         Stage::Unspecified => Stage::Completed,
         stage => stage,
     };
     let update = api::required(api_request.request)?;
     let update_id = update.meta.as_ref().map_or("", |m| &m.update_id);
     let shard = engine.shard_of(&key).await?;
+    let expected = &engine.expected_updates;
+    let attempt = expected.resume(&key, update_id, request.gateway_attempt);
     for _ in 0..ATTEMPTS {
-        let (run, mut waiter) = admit(engine, &shard, &key, &first_run_id, &update).await?;
+        let (run, mut waiter) =
+            admit(engine, &shard, &key, &first_run_id, &update, attempt).await?;
         match wait(engine, &shard, &run, update_id, wanted, &mut waiter).await? {
             Waited::Reached(reached) => {
                 if reached.stage == Stage::Accepted && !update.completion_callbacks.is_empty() {
                     // If its memory was lost meanwhile, the worker's copy was accepted, which brings no callbacks.
-                    admit(engine, &shard, &run, &first_run_id, &update).await?;
+                    admit(engine, &shard, &run, &first_run_id, &update, attempt).await?;
                 }
+                expected.record(&key, update_id, attempt, reached.stage);
                 return Ok(answer(&api_request.namespace, &run, &update, *reached));
             }
             // Its memory was lost, or the run goes on as another one, which is the current one now.
@@ -75,9 +80,11 @@ async fn admit(
     key: &RunKey,
     first_run_id: &RunId,
     update: &UpdateRequest,
+    attempt: Option<GatewayAttempt>,
 ) -> Result<(RunKey, MessageWaiter), Status> {
     let update_id = update.meta.as_ref().map_or("", |m| &m.update_id);
-    let admitted = engine.update(shard, key, |ms, ctx| {
+    let id = DedupId::Update(update_id);
+    let admitted = engine.update_once(shard, key, attempt, id, |ms, ctx| {
         if !first_run_id.is_empty() && *first_run_id != ms.start.first_run_id {
             return Err(Refusal::FirstRunMismatch);
         }

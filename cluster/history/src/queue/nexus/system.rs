@@ -54,6 +54,7 @@ pub(super) async fn call(
     let request = history::SignalWithStartWorkflowExecutionRequest {
         namespace_id: namespace.id.to_string(),
         request: Some(request),
+        gateway_attempt: None,
     };
     let result = deps
         .history

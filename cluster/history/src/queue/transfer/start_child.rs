@@ -194,6 +194,7 @@ async fn call(
         request: Some(request),
         parent: Some(parent),
         first_workflow_task_backoff: None,
+        gateway_attempt: None,
     };
     Ok(Some((namespace_id, call)))
 }

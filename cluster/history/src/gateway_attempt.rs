@@ -1,0 +1,22 @@
+//! Decides when a write from a gateway is checked against the earlier runs of its workflow id.
+//!
+//! A prompt first attempt is not checked. It costs nothing extra, and an application can use an
+//! update id again in the next run, as on Temporal.
+
+use std::time::Duration;
+
+use proto_ids::Timestamp;
+use proto_messages::meridian::history::v1::GatewayAttempt;
+
+/// How far a gateway's clock may be ahead of the cluster that closed a run.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
+/// An older first attempt may have been overtaken by its repeat, after it was delayed in a
+/// partition or a frozen process. A gateway takes longer than this to notice either.
+const PROMPT: Duration = Duration::from_secs(2);
+
+/// Returns the time since which another attempt may have taken effect, if there can be one.
+pub fn duplicates_since(attempt: Option<GatewayAttempt>, now: Timestamp) -> Option<Timestamp> {
+    let attempt = attempt?;
+    let received = Timestamp::from_nanos(attempt.received_time.max(0)).min(now);
+    (attempt.is_repeat || PROMPT < now.since(received)).then(|| received.minus(CLOCK_SKEW_MAX))
+}
