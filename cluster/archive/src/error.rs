@@ -12,6 +12,10 @@ pub enum ArchiveError {
     /// The storage cannot be reached or refused the call. An operator may have to repair it.
     #[error("{0}")]
     Unavailable(String),
+    /// The bucket forbids the call. Either a permission is missing, or a policy protects the
+    /// existing object; S3 reports both in the same way.
+    #[error("{0}")]
+    Forbidden(String),
     /// The storage reported a transient failure. Retry after a backoff.
     #[error("{0}")]
     Busy(String),
@@ -38,6 +42,7 @@ impl ArchiveError {
     pub(crate) fn of_status(status: StatusCode, cause: String) -> Self {
         match FailureKind::of(status) {
             FailureKind::Transient => Self::Busy(cause),
+            _ if status == StatusCode::FORBIDDEN => Self::Forbidden(cause),
             FailureKind::Configuration | FailureKind::Permanent => Self::Unavailable(cause),
         }
     }

@@ -49,8 +49,30 @@ impl VisibilityArchive<'_> {
         let data = Bytes::from(record::encode(record, self.namespace)?);
         let names = self.location.layout.visibility(record);
         let location = self.location.for_workflow(record.workflow_id.as_str());
-        let puts = names.iter().map(|name| location.put(name, data.clone()));
+        let puts = names
+            .iter()
+            .map(|name| self.put_or_keep(&location, name, &data));
         try_join_all(puts).await.map(drop)
+    }
+
+    /// A record is written when its run closes and again when it expires, by each cluster. A bucket
+    /// that never replaces objects must not keep the run in the database for that.
+    async fn put_or_keep(&self, location: &Location, name: &str, data: &Bytes) -> Result<()> {
+        let refusal = match location.put(name, data.clone()).await {
+            Err(refusal @ ArchiveError::Forbidden(_)) => refusal,
+            result => return result,
+        };
+        let aliases = &self.namespace.custom_search_attribute_aliases;
+        match location.get(name).await {
+            Ok(Some(stored)) if stored == *data => Ok(()),
+            // The name has the run id, so this is the same run: a losing branch, or Temporal's copy.
+            Ok(Some(stored)) if record::decode(&stored, aliases).is_some() => {
+                warn_of_kept_record(name, &refusal);
+                Ok(())
+            }
+            Err(ArchiveError::Cold(_)) => Ok(()),
+            _ => Err(refusal),
+        }
     }
 
     /// Deletes the record of a losing branch of the same run, which closed at `close_time`.
@@ -67,7 +89,12 @@ impl VisibilityArchive<'_> {
             ..winner.clone()
         }) {
             if !kept.contains(&name) {
-                location.delete(&name).await?;
+                match location.delete(&name).await {
+                    Err(refusal @ ArchiveError::Forbidden(_)) => {
+                        warn_of_kept_record(&name, &refusal)
+                    }
+                    result => result?,
+                }
             }
         }
         Ok(())
@@ -126,4 +153,8 @@ impl VisibilityArchive<'_> {
             }
         }
     }
+}
+
+fn warn_of_kept_record(object: &str, error: &ArchiveError) {
+    tracing::warn!(object, %error, "the bucket keeps an earlier visibility record of a run");
 }

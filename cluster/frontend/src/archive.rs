@@ -220,7 +220,7 @@ fn every_host_archives(host: &Host) -> bool {
 pub(crate) fn to_status(error: ArchiveError) -> Status {
     match error {
         ArchiveError::Invalid(cause) => status::invalid_argument(cause),
-        ArchiveError::Unavailable(cause) => {
+        ArchiveError::Unavailable(cause) | ArchiveError::Forbidden(cause) => {
             status::unavailable(format!("cannot read the archive: {cause}"))
         }
         ArchiveError::Busy(cause) => status::unavailable(cause),

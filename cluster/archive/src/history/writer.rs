@@ -9,6 +9,7 @@ use super::reader::{ArchivedHistory, PART_BYTES};
 use crate::{
     error::{ArchiveError, Result},
     json,
+    location::Location,
     names::Layout,
     storage::PartialFile,
 };
@@ -104,7 +105,7 @@ impl<'a> HistoryWriter<'a> {
             Some(directory) => self.file = Some(directory.append(self.file.take(), data).await?),
             None => {
                 let location = location.for_workflow(self.target.run.workflow_id.as_str());
-                location.put(&self.target.name(self.part), data).await?;
+                put_part(&location, &self.target.name(self.part), data).await?;
             }
         }
         self.part += 1;
@@ -128,6 +129,23 @@ impl<'a> HistoryWriter<'a> {
             "eventCount": (last.id - first.id + 1).to_string(),
         })
     }
+}
+
+/// An interrupted write leaves its first parts behind, and the bucket may refuse to replace them.
+async fn put_part(location: &Location, name: &str, data: Bytes) -> Result<()> {
+    let refusal = match location.put(name, data.clone()).await {
+        Err(refusal @ ArchiveError::Forbidden(_)) => refusal,
+        result => return result,
+    };
+    // Equal parts can differ in their bytes, because map entries have no fixed order.
+    let parse = |part: &[u8]| serde_json::from_slice::<serde_json::Value>(part).ok();
+    if let Ok(Some(stored)) = location.get(name).await
+        && let Some(stored) = parse(&stored)
+        && Some(stored) == parse(&data)
+    {
+        return Ok(());
+    }
+    Err(refusal)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -138,7 +138,7 @@ fn if_accepted<T>(result: Result<T>) -> Result<Option<T>> {
 /// such names with many errors, and the call for the hashed name reports an outage.
 fn if_usable<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
-        Err(ArchiveError::Unavailable(_)) => Ok(None),
+        Err(ArchiveError::Unavailable(_) | ArchiveError::Forbidden(_)) => Ok(None),
         result => if_accepted(result),
     }
 }

@@ -10,3 +10,4 @@ mod records;
 mod s3;
 mod time_queries;
 mod trailing_slash;
+mod write_once;
