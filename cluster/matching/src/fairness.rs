@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use proto_ids::Timestamp;
 
+use crate::catch_up;
+
 /// Keys whose next task is remembered before those are forgotten that may go on anyway.
 const REMEMBERED: usize = 1_000;
 
@@ -73,7 +75,8 @@ impl KeyRates {
             self.next.retain(|_, at| *at > now);
             self.kept = self.next.len();
         }
-        let next = Timestamp::from_nanos(now.nanos().saturating_add(pause));
+        let start = catch_up::interval_start(self.next.get(key).copied(), now);
+        let next = Timestamp::from_nanos(start.nanos().saturating_add(pause));
         self.next.insert(key.to_owned(), next);
     }
 

@@ -10,6 +10,7 @@
 
 mod answers;
 mod backlog;
+mod catch_up;
 mod engine;
 mod eviction;
 mod fairness;

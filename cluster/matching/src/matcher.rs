@@ -266,9 +266,9 @@ impl<P, T> Matcher<P, T> {
             turns.reached(place.0, place.1);
         }
         if let Terms::Limited { key, weight } = terms(&task) {
-            if self.interval.is_some() {
+            if let Some(interval) = self.interval {
                 self.served_at = now;
-                pace.take(now);
+                pace.take(interval, now);
             }
             pace.keys.take(key, weight, now);
         }

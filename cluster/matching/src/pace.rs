@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use proto_ids::Timestamp;
 
-use crate::fairness::KeyRates;
+use crate::{catch_up, fairness::KeyRates};
 
 /// The head start of the version that has waited longest. It exceeds the resolution of timers.
 const HEAD_START: Duration = Duration::from_millis(5);
@@ -24,7 +24,7 @@ pub struct Pace {
 impl Pace {
     /// Notes that a version waits, and returns when it may dispatch. `served_at` is when it last did.
     pub fn wait(&mut self, interval_nanos: i64, served_at: Timestamp) -> Option<Timestamp> {
-        let due = Timestamp::from_nanos(self.counted_at?.nanos().saturating_add(interval_nanos));
+        let due = self.due(interval_nanos)?;
         if self.longest_waiting.is_some_and(|other| other < served_at) {
             return Some(due.plus(HEAD_START));
         }
@@ -33,8 +33,9 @@ impl Pace {
     }
 
     /// Counts a task against the queue's rate.
-    pub fn take(&mut self, now: Timestamp) {
-        (self.counted_at, self.longest_waiting) = (Some(now), None);
+    pub fn take(&mut self, interval_nanos: i64, now: Timestamp) {
+        self.counted_at = Some(catch_up::interval_start(self.due(interval_nanos), now));
+        self.longest_waiting = None;
     }
 
     /// Undoes one [`Self::take`].
@@ -47,5 +48,10 @@ impl Pace {
     /// Lets the next task go immediately.
     pub fn reset(&mut self) {
         self.counted_at = None;
+    }
+
+    fn due(&self, interval_nanos: i64) -> Option<Timestamp> {
+        let nanos = self.counted_at?.nanos().saturating_add(interval_nanos);
+        Some(Timestamp::from_nanos(nanos))
     }
 }

@@ -183,3 +183,28 @@ fn a_poller_that_left_is_not_served() {
     assert_eq!(m.step(T0, |()| Terms::Free), Step::Pair("stays", ()));
     assert_eq!(m.remove_poller(left), None);
 }
+
+#[test]
+fn late_timers_do_not_lower_a_rate_and_idle_time_earns_no_burst() {
+    for (of_queue, of_key) in [(Some(250.0), None), (None, Some(250.0))] {
+        let mut m = Matcher::default();
+        m.limit(of_queue);
+        m.pace.lock().keys.limit(of_key, Default::default());
+        for _ in 0..500 {
+            m.add_task(3, "a", limited);
+            m.add_poller(());
+        }
+        let mut dispatch_at = |millis| {
+            let mut count = 0;
+            while let Step::Pair(..) = m.step(Timestamp::from_millis(millis), limited) {
+                count += 1;
+            }
+            count
+        };
+        assert_eq!(dispatch_at(1_000), 1);
+        // A task is due every 4 ms, but the timer fires every 10 ms.
+        let in_a_second: i32 = (1_010..=2_000).step_by(10).map(&mut dispatch_at).sum();
+        assert_eq!(in_a_second, 250);
+        assert_eq!(dispatch_at(5_000), 1);
+    }
+}

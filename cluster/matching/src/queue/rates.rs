@@ -49,6 +49,12 @@ impl Queue {
         }
     }
 
+    /// Whether a rate limit has recently kept a task from a waiting poller.
+    pub(crate) fn is_rate_limited(&self) -> bool {
+        let now = self.now();
+        self.state.lock().matcher.holds_back(now)
+    }
+
     /// Pumps again after a pause that the rate demands.
     pub(super) fn pump_at(self: &Arc<Self>, until: Timestamp, now: Timestamp) {
         let pause = until.since(now);

@@ -49,6 +49,12 @@ impl MatchingService {
                 self.engine.count_backlog(member).await?;
                 parts.extend(member.stats_by_priority());
             }
+            // The versions share the limits, so one that uses them up limits all the others.
+            let family = self.engine.family(queue.base());
+            let is_limited = family.iter().any(|member| member.is_rate_limited());
+            for (_, stats) in &mut parts {
+                stats.rate_limiting_active |= is_limited;
+            }
         }
         if api_request.report_stats && request.partition.is_none() && self.may_have_children(&queue)
         {
