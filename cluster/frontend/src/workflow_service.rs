@@ -46,6 +46,7 @@ mod standalone_operation_list;
 mod start;
 mod sticky;
 mod system;
+mod system_endpoint;
 mod task_queue;
 mod terminate;
 mod update;

@@ -13,6 +13,7 @@ use proto_messages::{
 use proto_services::Rpc;
 use tonic::Status;
 
+use super::system_endpoint;
 use crate::{
     attributes,
     edge::{Call, Serve},
@@ -41,6 +42,9 @@ impl Serve for RespondWorkflowTaskCompletedRequest {
             super::deployments::check_available(host, call)?;
         }
         validate::embedded_messages(&self)?;
+        if let Err(refusal) = system_endpoint::check(host, call, &self.commands) {
+            return Err(Box::pin(system_endpoint::fail_task(host, call, self, refusal)).await);
+        }
         validate::commands(&mut self.commands);
         authorize_elsewhere(call, &self.commands).await?;
         for result in self.query_results.values_mut() {

@@ -19,7 +19,7 @@ use crate::{
     validate::{self, NewWorkflow},
 };
 
-fn check(
+pub(super) fn check(
     request: &mut SignalWithStartWorkflowExecutionRequest,
     limits: Limits<'_>,
     aliases: &Aliases,

@@ -1,6 +1,7 @@
 //! The system endpoint, whose only operation is a signal-with-start in the caller's namespace.
 //!
-//! Its request bypasses the frontend, so it is validated here, like the start of a child.
+//! Its request is validated here like the start of a child. The frontend has also applied the
+//! limits of a client's request, unless it runs a release before 0.6.0.
 
 use prost::Message;
 use proto_ids::WorkflowId;
@@ -20,6 +21,7 @@ use proto_messages::{
 
 use crate::{
     command::{Check, CommandError, check_durations},
+    component::activity::validate_priority,
     retry,
 };
 
@@ -102,6 +104,7 @@ pub(super) fn check(
     if let Some(policy) = &request.retry_policy {
         retry::validate(policy).map_err(|text| CommandError::new(BAD, text))?;
     }
+    validate_priority(request.priority.as_ref()).map_err(|fault| CommandError::new(BAD, fault))?;
     cx.cron(BAD, OPERATION, &request.cron_schedule)?;
     cx.memo(BAD, OPERATION, request.memo.as_ref())?;
     cx.search_attributes(OPERATION, request.search_attributes.as_ref())
