@@ -209,10 +209,14 @@ async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, 
     match action {
         StartAction::Create => make(txn, *params, Some(&current)),
         StartAction::Deduplicate => Ok(Started::existing(&current, true)),
-        StartAction::UseExisting if params.signal.is_some() => {
-            Box::pin(signal_existing(txn, *params, &current)).await
+        StartAction::UseExisting => {
+            check_unused_override(txn, &params)?;
+            if params.signal.is_some() {
+                Box::pin(signal_existing(txn, *params, &current)).await
+            } else {
+                attach(txn, &params, &current).await
+            }
         }
-        StartAction::UseExisting => attach(txn, &params, &current).await,
         StartAction::TerminateExisting => {
             params.key.run_id = change::new_run_id(&txn.decision_context().borrowed());
             end_existing(txn, &params, &current).await?;
@@ -282,18 +286,22 @@ fn make(
     Ok(started)
 }
 
-async fn signal_existing(
-    txn: &mut Txn,
-    params: StartParams,
-    current: &CurrentRecord,
-) -> Result<Started, HistoryError> {
-    // The open run ignores the override, but the request must not succeed only while a run is open.
+/// An open run ignores the override, but a request must not succeed only while a run is open.
+fn check_unused_override(txn: &Txn, params: &StartParams) -> Result<(), HistoryError> {
     let request = &params.start.request;
     if let (Some(given), Some(queue)) = (&request.versioning_override, &request.task_queue) {
         let context = txn.decision_context();
         check_override(given, &queue.name, &context.borrowed().limits.deployments)
             .map_err(HistoryError::Refused)?;
     }
+    Ok(())
+}
+
+async fn signal_existing(
+    txn: &mut Txn,
+    params: StartParams,
+    current: &CurrentRecord,
+) -> Result<Started, HistoryError> {
     let signal = SignalWithStart(params.signal.unwrap_or_default());
     change::apply_in_txn(txn, &current.run_id, signal.into()).await?;
     Ok(Started::existing(current, false))

@@ -1,5 +1,7 @@
 //! What workers tell of themselves, as a client sees it.
 
+mod drainage;
+
 use proto_messages::temporal::api::{
     enums::v1::WorkerStatus, worker::v1::WorkerHeartbeat, workflowservice::v1 as api,
 };

@@ -66,7 +66,11 @@ impl MutableState {
             add_used_version(&mut state.used_versions, version::id(worker));
         }
         let named = worker.is_none().then_some(&a.worker_deployment_name);
-        self.execution_info.0.unversioned_deployment = named.cloned().unwrap_or_default();
+        let named = named.map_or("", String::as_str);
+        if self.execution_info.unversioned_deployment != named {
+            self.execution_info.0.unversioned_deployment = named.to_owned();
+            tasks.push(visibility_task(event));
+        }
         state.version = worker;
         self.change_versioning(event, state, tasks);
     }
@@ -99,11 +103,7 @@ impl MutableState {
     ) {
         let before = self.version_directive();
         if self.set_versioning(state) {
-            tasks.push(Task {
-                version: FailoverVersion::new(event.version),
-                fire_at: None,
-                kind: TaskKind::Visibility,
-            });
+            tasks.push(visibility_task(event));
         }
         let task = self.execution_info.0.task_versioning.as_mut();
         let held_activities = task.and_then(|task| task.transition.take()).is_some();
@@ -150,5 +150,13 @@ fn add_used_version(used: &mut Vec<String>, id: String) {
     }
     while USED_VERSIONS_BYTES_MAX < used.iter().map(String::len).sum() {
         used.remove(0);
+    }
+}
+
+fn visibility_task(event: &HistoryEvent) -> Task {
+    Task {
+        version: FailoverVersion::new(event.version),
+        fire_at: None,
+        kind: TaskKind::Visibility,
     }
 }

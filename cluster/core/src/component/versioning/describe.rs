@@ -54,19 +54,20 @@ impl MutableState {
     }
 
     pub(crate) fn add_versioning_attributes(&self, attributes: &mut SearchAttributes) {
-        let Some(state) = self.versioning() else {
-            return;
-        };
         let mut set = |name: &str, value: SearchAttributeValue| {
             attributes
                 .indexed_fields
                 .insert(name.to_owned(), value.to_payload());
         };
+        // An unversioned worker can name a deployment too.
+        let deployment = self.deployment_name();
+        if !deployment.is_empty() {
+            set("TemporalWorkerDeployment", Keyword(deployment.to_owned()));
+        }
+        let Some(state) = self.versioning() else {
+            return;
+        };
         if let Some(own) = self.effective_version() {
-            set(
-                "TemporalWorkerDeployment",
-                Keyword(own.deployment_name.clone()),
-            );
             set("TemporalWorkerDeploymentVersion", Keyword(version::id(own)));
         }
         if !state.used_versions.is_empty() {

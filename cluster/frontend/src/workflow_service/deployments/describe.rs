@@ -18,11 +18,20 @@ impl Serve for DescribeWorkerDeploymentRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<Self::Answer, Status> {
         let limits = host.limits(call.namespace.name.as_str());
         validate::deployment_name(&self.deployment_name, limits)?;
-        let all = drainage::refresh_or_read(host, call, &self.deployment_name).await?;
-        let deployment = all.get(&self.deployment_name).map_err(store::to_status)?;
+        let refreshed = drainage::refresh_or_read(host, call, &self.deployment_name).await?;
+        let deployment = refreshed
+            .deployments
+            .get(&self.deployment_name)
+            .map_err(store::to_status)?;
+        let mut info = deployment.info();
+        for summary in &mut info.version_summaries {
+            if let Some(version) = &summary.deployment_version {
+                refreshed.set_checked_time(version, summary.drainage_info.as_mut());
+            }
+        }
         Ok(DescribeWorkerDeploymentResponse {
             conflict_token: deployment.conflict_token().into(),
-            worker_deployment_info: Some(deployment.info()),
+            worker_deployment_info: Some(info),
         })
     }
 }
@@ -33,8 +42,9 @@ impl Serve for DescribeWorkerDeploymentVersionRequest {
         let limits = host.limits(call.namespace.name.as_str());
         let version =
             validate::requested_version(self.deployment_version.as_ref(), &self.version, limits)?;
-        let all = drainage::refresh_or_read(host, call, &version.deployment_name).await?;
-        let found = all
+        let refreshed = drainage::refresh_or_read(host, call, &version.deployment_name).await?;
+        let found = refreshed
+            .deployments
             .version(&version)
             .map_err(|_| status::not_found("Worker Deployment Version not found"))?;
         let queues: Vec<_> = found.task_queues().collect();
@@ -51,8 +61,10 @@ impl Serve for DescribeWorkerDeploymentVersionRequest {
                 stats: described.stats,
                 stats_by_priority_key: described.stats_by_priority_key,
             });
+        let mut info = found.info();
+        refreshed.set_checked_time(&version, info.drainage_info.as_mut());
         Ok(DescribeWorkerDeploymentVersionResponse {
-            worker_deployment_version_info: Some(found.info()),
+            worker_deployment_version_info: Some(info),
             version_task_queues: queues.collect(),
         })
     }

@@ -5,10 +5,15 @@
 //! trusted only after every shard has confirmed that visibility is current.
 
 use cluster_deployments::{Deployments, Editor, Version, VersionView, version};
+use namespaces::Namespace;
 use proto_ids::Timestamp;
-use proto_messages::temporal::api::{
-    enums::v1::WorkerDeploymentVersionStatus::{Drained, Draining},
-    workflowservice::v1::CountWorkflowExecutionsRequest,
+use proto_messages::{
+    temporal::api::{
+        deployment::v1::VersionDrainageInfo,
+        enums::v1::WorkerDeploymentVersionStatus::{Drained, Draining},
+        workflowservice::v1::CountWorkflowExecutionsRequest,
+    },
+    time,
 };
 use tonic::Status;
 
@@ -18,6 +23,62 @@ use crate::{
     frontend::Host,
     limits, refusal,
 };
+
+/// One check of a namespace's draining versions.
+#[derive(Clone, Copy)]
+pub(super) struct DrainageCheck {
+    began: Timestamp,
+    /// A version that began to drain after this time is still in its grace period.
+    settled: Timestamp,
+}
+
+impl DrainageCheck {
+    /// Returns `None` in a standby or a partial replica, which may be missing pinned workflows.
+    pub(super) fn begin(host: &Host, namespace: &Namespace) -> Option<Self> {
+        if namespace.is_partial() || store::check_writable(host, namespace).is_err() {
+            return None;
+        }
+        let grace = host
+            .settings
+            .get_for_namespace(&limits::DRAINAGE_GRACE, namespace.name.as_str());
+        let began = Timestamp::from_nanos(host.clock.now_nanos());
+        Some(Self {
+            began,
+            settled: began.minus(grace),
+        })
+    }
+
+    /// Whether the version is draining, and its grace period is over.
+    pub(super) fn covers(self, version: VersionView<'_>) -> bool {
+        version.status() == Draining && version.state.drainage_changed_time <= self.settled.nanos()
+    }
+}
+
+/// The deployments for a description.
+pub(super) struct Refreshed {
+    pub deployments: Deployments,
+    /// `None` if the status is only the stored one.
+    check: Option<DrainageCheck>,
+}
+
+impl Refreshed {
+    /// Adds the time of this check to a version's description. That time is not stored, because
+    /// every check would then write and replicate the namespace.
+    pub(super) fn set_checked_time(
+        &self,
+        version: &Version,
+        info: Option<&mut VersionDrainageInfo>,
+    ) {
+        if let (Some(check), Some(info)) = (self.check, info)
+            && self
+                .deployments
+                .version(version)
+                .is_ok_and(|found| check.covers(found))
+        {
+            info.last_checked_time = Some(time::to_proto(check.began));
+        }
+    }
+}
 
 /// Returns the stored deployments, with the drainage of the named one up to date.
 pub(super) async fn refresh(host: &Host, call: &Call, name: &str) -> Result<Deployments, Status> {
@@ -33,15 +94,10 @@ pub(super) async fn refresh(host: &Host, call: &Call, name: &str) -> Result<Depl
         .versions()
         .filter(|version| !version.is_active())
         .partition(|version| version.status() == Draining);
-    let grace = host
-        .settings
-        .get_for_namespace(&limits::DRAINAGE_GRACE, call.namespace.name.as_str());
-    let settled = Timestamp::from_nanos(host.clock.now_nanos()).minus(grace);
+    let check = DrainageCheck::begin(host, &call.namespace);
     let mut unused = Vec::new();
     for version in draining {
-        // A partial replica may be missing the pinned workflows.
-        let can_know =
-            version.state.drainage_changed_time <= settled.nanos() && !call.namespace.is_partial();
+        let can_know = check.is_some_and(|check| check.covers(version));
         if can_know && !has_workflows(host, call, &[version]).await? {
             unused.push(version);
         }
@@ -88,12 +144,16 @@ pub(super) async fn refresh_or_read(
     host: &Host,
     call: &Call,
     name: &str,
-) -> Result<Deployments, Status> {
+) -> Result<Refreshed, Status> {
+    let check = DrainageCheck::begin(host, &call.namespace);
     match refresh(host, call, name).await {
-        Ok(deployments) => Ok(deployments),
+        Ok(deployments) => Ok(Refreshed { deployments, check }),
         Err(error) => {
             tracing::info!(deployment = name, %error, "cannot refresh the drainage status");
-            store::read(host, call).await
+            Ok(Refreshed {
+                deployments: store::read(host, call).await?,
+                check: None,
+            })
         }
     }
 }
