@@ -27,7 +27,18 @@ impl Job<'_> {
         execution: &WorkflowExecution,
         operation: BatchOperationReset,
     ) -> Result<Ended, Status> {
-        let found = self.describe(execution).await?;
+        let options = options(&operation);
+        let searches_history = matches!(
+            options.target,
+            Some(Target::FirstWorkflowTask(()) | Target::LastWorkflowTask(()))
+        );
+        let found = match self.describe(execution).await {
+            // Temporal counts a missing run as failed for these targets, and otherwise as done.
+            Err(error) if error.code() == Code::NotFound && searches_history => {
+                return Err(status::failed_precondition(error.message()));
+            }
+            found => found?,
+        };
         if self.is_done(execution, &found).await? {
             // Whoever lists workflows wants to have each of them counted.
             return Ok(match self.step.listed.is_empty() {
@@ -35,7 +46,6 @@ impl Job<'_> {
                 false => Ended::Complete,
             });
         }
-        let options = options(&operation);
         let (run_id, event_id) = self.point(execution, &found, &options).await?;
         let request = public::ResetWorkflowExecutionRequest {
             namespace: self.namespace.name.to_string(),
