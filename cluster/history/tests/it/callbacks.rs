@@ -351,3 +351,36 @@ async fn after_the_grace_period_a_deleted_run_waits_only_for_a_first_attempt() {
     let world = World::with(vec![("callback.deletionGracePeriod", "0s".into())]).await;
     check_deletion(world, &["503 Busy"]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_keeps_an_expired_run_that_owes_a_callback() {
+    let world = World::in_paused_time().await;
+    world.retain_for(Duration::from_secs(60));
+    // This address is not allowed, so each attempt fails without a connection.
+    let nexus = Nexus {
+        url: "blocked://caller".into(),
+        ..Default::default()
+    };
+    let callback = Callback {
+        variant: Some(Variant::Nexus(nexus)),
+        ..Default::default()
+    };
+    let request = StartWorkflowExecutionRequest {
+        completion_callbacks: vec![callback],
+        ..start_request("owes")
+    };
+    world.start_with(request).await.unwrap();
+    let task = world.poll().await;
+    world
+        .complete(&task, complete_workflow("done"))
+        .await
+        .unwrap();
+
+    world.fail_over("there", 2);
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    world.describe("owes").await.expect("the standby keeps it");
+
+    world.fail_over("here", 11);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    world.describe("owes").await.expect_err("it has expired");
+}

@@ -4,6 +4,8 @@
 //! A callback is retried without limit, and a dead target must not make a run undeletable. The
 //! wait therefore ends after a grace period.
 
+use std::time::Duration;
+
 use cluster_core::{MutableState, TaskKind};
 use cluster_shard::{ExecutionMode, Outcome, Shard};
 use proto_ids::{RunKey, Timestamp};
@@ -16,6 +18,10 @@ use crate::{
     },
     settings::CALLBACK_DELETION_GRACE,
 };
+
+/// How long past its retention a standby keeps a run that owes a callback. The wait needs a limit,
+/// because an active cluster that drops a callback does not replicate that.
+const STANDBY_GRACE: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// A callback of a closed run that has neither succeeded nor failed permanently.
 struct OwedCallback {
@@ -67,6 +73,33 @@ pub async fn settle(
         );
     }
     Outcome::Done
+}
+
+/// [`settle`] for a run whose retention has passed.
+///
+/// Each cluster expires its own copy. If the active cluster was lost before it delivered a
+/// callback, only the standby's copy can still notify the caller, after a failover.
+pub async fn settle_expired(
+    deps: &ExecutorDeps,
+    shard: &Shard,
+    run: &RunKey,
+    mode: ExecutionMode,
+) -> Outcome {
+    let namespace = deps.registry.by_id(&run.namespace_id);
+    let (ExecutionMode::Standby, Some(namespace)) = (mode, namespace) else {
+        return settle(deps, shard, run, mode).await;
+    };
+    let now = Timestamp::from_nanos(deps.outbound.clock.now_nanos());
+    let must_keep = |ms: &MutableState| {
+        let closed_at = ms.wall_time(ms.execution_info.close_time);
+        now < closed_at.plus(namespace.retention).plus(STANDBY_GRACE) && !list(ms).is_empty()
+    };
+    match shard.read(run, must_keep).await {
+        // The callback's replicated result and a failover both wake the task.
+        Ok(true) => Outcome::Wait,
+        Ok(false) => Outcome::Done,
+        Err(error) => after_read(error),
+    }
 }
 
 fn list(ms: &MutableState) -> Vec<OwedCallback> {

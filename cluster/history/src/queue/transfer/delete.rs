@@ -130,7 +130,7 @@ pub async fn expired(
         Ok(false) | Err(TxnError::NamespaceNotFound(_)) => {}
         Err(_) => return Outcome::Retry(SOON),
     }
-    match owed::settle(deps, shard, &task.run, mode).await {
+    match owed::settle_expired(deps, shard, &task.run, mode).await {
         Outcome::Done => {}
         outcome => return outcome,
     }
