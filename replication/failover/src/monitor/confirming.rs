@@ -20,8 +20,15 @@ const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
 impl Monitor {
     /// Whether the standby has been overdue for so long that it may have taken over.
     pub fn is_cut_off(&self, namespace: &Namespace) -> bool {
-        namespace.automatic_policy().is_some()
-            && Some(CUT_OFF_AFTER) <= self.standby_overdue_for(namespace)
+        let (Some(_), Some(standby)) =
+            (namespace.automatic_policy(), namespace.confirming_standby())
+        else {
+            return false;
+        };
+        // A host that has just started cannot know for how long the standby has been silent. The
+        // takeover may have happened while this cluster was down.
+        let has_never_responded = self.peer(standby).state.borrow().has_never_responded();
+        has_never_responded || Some(CUT_OFF_AFTER) <= self.standby_overdue_for(namespace)
     }
 
     /// Returns for how long the standby of a namespace that is active here has been overdue.

@@ -11,6 +11,8 @@ use tokio::time::Instant;
 pub(super) struct PeerState {
     signals: BTreeMap<Signal, History>,
     heartbeat: Option<Heartbeat>,
+    /// Whether it has reported on its services since this host started.
+    has_responded: bool,
 }
 
 /// A kind of observation.
@@ -90,6 +92,7 @@ impl PeerState {
             .signals
             .entry(signal)
             .or_insert_with(|| History::new(now));
+        self.has_responded |= signal == Signal::Services && health.is_some();
         history.has_current_message |= health.is_some();
         history.add(health, now);
     }
@@ -113,6 +116,11 @@ impl PeerState {
     /// Drops a signal's observations, which are valid only while they continue.
     pub fn forget(&mut self, signal: Signal) {
         self.signals.remove(&signal);
+    }
+
+    /// Whether this host has called the cluster, and every call has failed.
+    pub fn has_never_responded(&self) -> bool {
+        !self.has_responded && self.signals.contains_key(&Signal::Services)
     }
 
     /// Returns how long ago a signal was last observed.
@@ -244,6 +252,19 @@ mod tests {
             Liveness::Unknown
         );
         assert_eq!(liveness(&[0, 1, 2, 3, 4], false, responds()), Liveness::Up);
+    }
+
+    #[test]
+    fn only_misses_since_the_start_mean_that_a_cluster_has_never_responded() {
+        let now = Instant::now();
+        let mut state = PeerState::default();
+        assert!(!state.has_never_responded());
+        state.observe(Signal::Services, None, now);
+        assert!(state.has_never_responded());
+        state.observe(Signal::Services, Some(Health::Serving), now);
+        state.forget(Signal::Services);
+        state.observe(Signal::Services, None, now);
+        assert!(!state.has_never_responded());
     }
 
     #[test]
