@@ -94,7 +94,9 @@ async def check_before_handover(guide: Guide, old: Cluster, new: Cluster, file: 
     assert "found missing: 3, copied: 0" in await guide.shell(f"{copy} --dry-run")
     client = await new.client("orders")
     assert await missing(client) == UNLISTED
-    assert "found missing: 3, copied: 3" in await guide.shell(copy)
+    printed = await guide.shell(copy)
+    assert "found missing: 3, copied: 3" in printed
+    assert f"runs: {len(UNLISTED + LISTED)} (" in printed, printed
     assert await missing(client) == []
     await Killer(guide, hand_over).kill_at("deleted schedule")
     assert "schedules: 0" not in await guide.shell(f"{plain} --dry-run")

@@ -17,7 +17,8 @@ use proto_messages::{
     },
 };
 use proto_replication::temporal::server::api::adminservice::v1::{
-    DescribeMutableStateRequest, GenerateLastHistoryReplicationTasksRequest,
+    DescribeMutableStateRequest, DescribeMutableStateResponse,
+    GenerateLastHistoryReplicationTasksRequest,
 };
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -47,6 +48,8 @@ const NEXUS_OPERATION: &str = "nexusoperation.operation";
 pub(super) struct InventoryCheck {
     /// The namespace's rows in the file.
     pub runs: usize,
+    /// The rows that are runs of the application, whether or not Temporal lists them.
+    pub application_runs: usize,
     /// The runs that Meridian needed and did not have.
     pub missing: usize,
     pub copied: usize,
@@ -62,6 +65,19 @@ pub(super) enum OnMissing {
 struct MissingRun {
     execution: WorkflowExecution,
     archetype: &'static str,
+}
+
+enum CheckedRun {
+    Present,
+    Missing(MissingRun),
+    /// It was deleted, is not a run of the application, or moves in another way.
+    NotNeeded,
+}
+
+#[derive(Default)]
+struct CheckedBatch {
+    present: usize,
+    missing: Vec<MissingRun>,
 }
 
 /// Without `--inventory`, warns of what was not checked and returns `None`.
@@ -88,7 +104,8 @@ pub(super) async fn check(
             path.display()
         );
         checked += batch.len();
-        let missing = find_missing(job, batch).await?;
+        let CheckedBatch { present, missing } = check_batch(job, batch).await?;
+        result.application_runs += present + missing.len();
         result.missing += missing.len();
         if action == OnMissing::Copy && !missing.is_empty() {
             result.copied += missing.len();
@@ -139,20 +156,21 @@ async fn validate(job: &Job<'_>, path: &Path) -> anyhow::Result<usize> {
     Ok(count)
 }
 
-async fn find_missing(
-    job: &Job<'_>,
-    runs: Vec<WorkflowExecution>,
-) -> anyhow::Result<Vec<MissingRun>> {
+async fn check_batch(job: &Job<'_>, runs: Vec<WorkflowExecution>) -> anyhow::Result<CheckedBatch> {
     let checks = stream::iter(runs).map(|run| check_run(job, run));
     let checked: Vec<_> = checks.buffered(CONCURRENCY).try_collect().await?;
-    Ok(checked.into_iter().flatten().collect())
+    let mut batch = CheckedBatch::default();
+    for run in checked {
+        match run {
+            CheckedRun::Present => batch.present += 1,
+            CheckedRun::Missing(run) => batch.missing.push(run),
+            CheckedRun::NotNeeded => {}
+        }
+    }
+    Ok(batch)
 }
 
-/// Returns `None` if Meridian has the run or does not need it.
-async fn check_run(
-    job: &Job<'_>,
-    execution: WorkflowExecution,
-) -> anyhow::Result<Option<MissingRun>> {
+async fn check_run(job: &Job<'_>, execution: WorkflowExecution) -> anyhow::Result<CheckedRun> {
     let id = &execution.workflow_id;
     let action = format!("describe run {} of {id}", execution.run_id);
     // A row does not name its archetype, and a request finds only runs of the archetype it names.
@@ -174,8 +192,13 @@ async fn check_run(
             let replica = job
                 .meridian
                 .call_unless(Code::NotFound, &action, request.clone());
-            if replica.await?.is_some() {
-                return Ok(None);
+            if let Some(described) = replica.await? {
+                let (state, kind) = state_and_type(described);
+                return Ok(if is_application_run(state, &kind) {
+                    CheckedRun::Present
+                } else {
+                    CheckedRun::NotNeeded
+                });
             }
         }
         let described = match job.temporal.try_call(request).await {
@@ -183,15 +206,13 @@ async fn check_run(
             Err(status) if status.message().starts_with("unknown archetype") => continue,
             result => result.with_context(|| job.temporal.server.cannot(&action))?,
         };
-        let run = described.database_mutable_state.unwrap_or_default();
-        let state = run.execution_state.unwrap_or_default().state();
-        let kind = run.execution_info.unwrap_or_default().workflow_type_name;
+        let (state, kind) = state_and_type(described);
         let is_open = matches!(state, State::Created | State::Running);
         if archetype == SCHEDULE || kind == schedule::WORKFLOW_TYPE {
             if is_open {
                 note_schedule(job, id.strip_prefix(schedule::ID_PREFIX).unwrap_or(id)).await?;
             }
-            return Ok(None);
+            return Ok(CheckedRun::NotNeeded);
         }
         if archetype == NEXUS_OPERATION && is_open {
             job.note(MigrationFinding {
@@ -199,18 +220,31 @@ async fn check_run(
                 text: format!("the running standalone Nexus operation {id} cannot move"),
             });
         }
-        // A zombie has lost a conflict and never runs; the backfill skips it too.
-        let is_needed = is_replicated
-            && state != State::Zombie
-            && kind != OWN
-            && !kind.starts_with(DEPLOYMENT_TYPE_PREFIX);
-        return Ok(is_needed.then_some(MissingRun {
+        if !is_replicated || !is_application_run(state, &kind) {
+            return Ok(CheckedRun::NotNeeded);
+        }
+        return Ok(CheckedRun::Missing(MissingRun {
             execution,
             archetype,
         }));
     }
     // Temporal has deleted the run since the export.
-    Ok(None)
+    Ok(CheckedRun::NotNeeded)
+}
+
+fn state_and_type(described: DescribeMutableStateResponse) -> (State, String) {
+    let run = described.database_mutable_state.unwrap_or_default();
+    let state = run.execution_state.unwrap_or_default().state();
+    let kind = run.execution_info.unwrap_or_default().workflow_type_name;
+    (state, kind)
+}
+
+fn is_application_run(state: State, kind: &str) -> bool {
+    // A zombie has lost a conflict and never runs; the backfill skips it too.
+    state != State::Zombie
+        && kind != OWN
+        && kind != schedule::WORKFLOW_TYPE
+        && !kind.starts_with(DEPLOYMENT_TYPE_PREFIX)
 }
 
 /// Adds a schedule that only Temporal has to the handover, or warns if it is too late for that.
@@ -245,7 +279,7 @@ async fn copy(job: &Job<'_>, mut missing: Vec<MissingRun>) -> anyhow::Result<()>
     let arrived = job.wait("the missing runs to arrive", async || {
         replicate::check_dead_letters(job).await?;
         let runs = missing.iter().map(|run| run.execution.clone());
-        missing = find_missing(job, runs.collect()).await?;
+        missing = check_batch(job, runs.collect()).await?.missing;
         Ok(missing.is_empty().then_some(()))
     });
     arrived.await.with_context(|| {

@@ -62,6 +62,7 @@ pub(super) enum MigrationOutcome {
 
 #[derive(Debug, Serialize)]
 pub(super) struct NamespaceContents {
+    /// Only the runs that the visibility store lists.
     pub runs: i64,
     pub schedules: usize,
     pub search_attributes: usize,
@@ -184,9 +185,13 @@ impl NamespaceMigration {
         let name = &self.namespace;
         let mut lines = vec![format!("{label}  {name} is active in {active}{next}")];
         lines.extend(self.contents.iter().map(|c| {
+            let runs = match &self.inventory {
+                Some(check) => format!("{} ({} listed)", check.application_runs, c.runs),
+                None => format!("{} listed", c.runs),
+            };
             format!(
-                "  runs: {}, schedules: {}, search attributes: {}, Nexus endpoints: {}, deployments: {}",
-                c.runs, c.schedules, c.search_attributes, c.nexus_endpoints, c.deployments
+                "  runs: {runs}, schedules: {}, search attributes: {}, Nexus endpoints: {}, deployments: {}",
+                c.schedules, c.search_attributes, c.nexus_endpoints, c.deployments
             )
         }));
         lines.extend(self.inventory.iter().map(|check| {
