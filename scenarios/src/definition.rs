@@ -343,8 +343,11 @@ impl Drill {
 
     /// Reads and checks a drill's text.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
-        let drill: Self = toml::from_str(text)
-            .map_err(|error| anyhow::anyhow!("{}", suggest::with_nearest(&error.to_string())))?;
+        let drill: Self = toml::from_str(text).map_err(|error| {
+            let message = suggest::with_nearest(&error.to_string());
+            let hint = cluster_cli_connection::no_break_space_hint(text, &error);
+            anyhow::anyhow!("{}{hint}", message.trim_end())
+        })?;
         drill.check()?;
         drill.check_values()?;
         Ok(drill)

@@ -287,6 +287,11 @@ fn scoped(
             None => format!("the field {name} is ignored"),
         });
     }
+    if let Some(text) = entry.value.as_str()
+        && let Some(warning) = replication_witness::address_warning(setting, text)
+    {
+        warn(warning);
+    }
     let Some(value) = typed(setting, entry.value)? else {
         warn("the entry is skipped, because it has no value");
         return Ok(None);

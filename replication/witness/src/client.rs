@@ -48,6 +48,13 @@ static PASSWORD_FILE: Key<String> = Key::new(
 /// The live settings of this crate.
 pub static SETTINGS: &[&dyn AnyKey] = &[&ADDRESS, &KEY_PREFIX, &USER, &PASSWORD_FILE];
 
+/// Returns a warning if the setting is the witness's address, and calls to `value` would fail.
+pub fn address_warning(setting: &dyn AnyKey, value: &str) -> Option<&'static str> {
+    (setting.name() == ADDRESS.name() && value.contains("://")).then_some(HAS_SCHEME)
+}
+
+const HAS_SCHEME: &str = "give host:port, without a scheme";
+
 /// Covers a TLS handshake and a commit across regions.
 const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Leaves a round trip of the call's time.
@@ -151,7 +158,7 @@ impl Client {
         A: Message + Default + 'static,
     {
         if to.contains("://") {
-            return Err(Status::invalid_argument("give host:port, without a scheme"));
+            return Err(Status::invalid_argument(HAS_SCHEME));
         }
         let (channel, mut request) = (self.channels.get(to)?, Request::new(message));
         if let Some(token) = self.token(&channel).await? {

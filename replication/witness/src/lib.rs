@@ -11,7 +11,7 @@ mod server;
 mod wire;
 mod witness;
 
-pub use client::SETTINGS;
+pub use client::{SETTINGS, address_warning};
 pub use error::WitnessError;
 pub use server::{Clients, routes};
 pub use witness::{Read, Snapshot, Witness};

@@ -9,6 +9,7 @@ mod flags;
 mod profile;
 mod reach;
 mod tls;
+mod toml_hint;
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,7 @@ pub use environment::{Environment, isolate};
 pub use flags::{ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Flag, TlsFiles};
 pub use profile::Profile;
 pub use reach::Unreachable;
+pub use toml_hint::no_break_space_hint;
 
 fn warn(message: &str) {
     print_once(&format!("warning: {message}"));

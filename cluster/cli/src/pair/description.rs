@@ -130,7 +130,8 @@ impl Description {
                 .filter(|byte| *byte == b'\n')
                 .count()
                 + 1;
-            anyhow!("line {line}: {}", error.message())
+            let hint = cluster_cli_connection::no_break_space_hint(text, &error);
+            anyhow!("line {line}: {}{hint}", error.message())
         })?;
         description.check()?;
         Ok(description)

@@ -79,8 +79,9 @@ impl PlanFile {
     fn parse(path: String, text: String) -> anyhow::Result<Self> {
         let document: Document = toml::from_str(&text).map_err(|error| {
             let offset = error.span().map_or(0, |span| span.start);
+            let hint = cluster_cli_connection::no_break_space_hint(&text, &error);
             anyhow!(
-                "the plan is invalid: {}: {}",
+                "the plan is invalid: {}: {}{hint}",
                 position(&path, &text, offset),
                 error.message()
             )

@@ -116,3 +116,12 @@ matching.numTaskqueueReadPartitions: [{ value: 2, constraints: { taskQueueName: 
         assert!(note.contains(expected), "{note}");
     }
 }
+
+#[test]
+fn a_witness_address_with_a_scheme_loads_with_a_warning() {
+    let notes = check_settings("system.witnessAddress: [{ value: 'a:1,https://b:1' }]");
+    assert_eq!(
+        notes.expect("valid"),
+        ["line 1: system.witnessAddress: give host:port, without a scheme"]
+    );
+}

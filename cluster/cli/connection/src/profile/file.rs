@@ -14,6 +14,7 @@ use crate::{
     ClientFlags, Environment,
     flags::explicit,
     tls::{Pem, TlsOptions},
+    toml_hint::no_break_space_hint,
     warn,
 };
 
@@ -120,10 +121,11 @@ fn parse(path: &Path, text: &str) -> anyhow::Result<ConfigFile> {
     toml::from_str(text).map_err(|error| {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));
         anyhow!(
-            "cannot parse {}, line {}: {}; fix the file or pass --disable-config-file",
+            "cannot parse {}, line {}: {}{}; fix the file or pass --disable-config-file",
             path.display(),
             before.filter(|byte| *byte == b'\n').count() + 1,
-            error.message()
+            error.message(),
+            no_break_space_hint(text, &error)
         )
     })
 }
