@@ -34,7 +34,7 @@ async def record(address: str, only: str) -> dict:
     from cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
-    from cases import releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
+    from cases import field_reports, releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()
@@ -50,7 +50,7 @@ async def record(address: str, only: str) -> dict:
 
     together = [name for name in names if name not in steps.ALONE]
     # These wait more than half a minute for a version or a task queue to drain, so they start first.
-    together.sort(key=lambda name: not name.startswith(("release_drains", "release_drops", "reported_drained")))
+    together.sort(key=lambda name: not name.startswith(("release_drains", "release_drops", "reported_drained", "field_drainage")))
     recorded = dict(zip(together, await asyncio.gather(*map(play, together))))
     return recorded | {name: await play(name) for name in names if name in steps.ALONE}
 
