@@ -35,9 +35,11 @@ const KEEPALIVE: [(&str, &str); 3] = [
     ("tcp_keepalives_count", "3"),
 ];
 
-/// As for commits: a plan that is chosen while the table is small must not scan it later.
-const BY_KEY: [(&str, &str); 4] = [
-    ("enable_seqscan", "off"),
+/// A plan that is chosen while a table has few live rows must not scan it. The table may grow, or be
+/// full of the deleted rows that a snapshot keeps.
+const NO_SCANS: (&str, &str) = ("enable_seqscan", "off");
+/// As for commits: one plan that looks up each key.
+const BY_KEY: [(&str, &str); 3] = [
     ("enable_hashjoin", "off"),
     ("enable_mergejoin", "off"),
     ("plan_cache_mode", "force_generic_plan"),
@@ -111,6 +113,9 @@ impl Session {
             settings.extend(configured.iter().map(|(n, v)| (n.as_str(), v.as_str())));
         }
         settings.extend(REQUIRED);
+        if matches!(purpose, Purpose::General | Purpose::Lookups) {
+            settings.push(NO_SCANS);
+        }
         if purpose == Purpose::Lookups {
             settings.extend(BY_KEY);
         }

@@ -33,6 +33,7 @@ async fn postgres() {
     }
     a_deletion_locks_its_tree_and_no_shard(&server).await;
     hot_statements_use_keys(&server).await;
+    reads_use_keys_after_a_table_was_analysed_as_empty(&server).await;
     listing_a_namespace_reads_only_its_runs(&server).await;
     the_log_is_counted(&server).await;
 }
@@ -340,6 +341,29 @@ async fn hot_statements_use_keys(server: &Server) {
         before,
         "sequential scans by 40 commits"
     );
+}
+
+/// A table can have few live rows and still be large, as after a burst of timers under a snapshot.
+async fn reads_use_keys_after_a_table_was_analysed_as_empty(server: &Server) {
+    server.run("waiting", "ANALYZE").await;
+    let store = open(server, "waiting").await;
+    let before = scans(server).await;
+    let shard = ShardId::new(1);
+    for _ in 0..10 {
+        let run = store
+            .execution
+            .run_load(shard, &RunKey::new("ns", "absent", "run"))
+            .await;
+        assert!(run.expect("load").is_none());
+        store
+            .execution
+            .outbox_read(shard, 0.into(), 10)
+            .await
+            .expect("read");
+    }
+    drop(store);
+    wait_for_no_connection(server, "waiting").await;
+    assert_eq!(scans(server).await, before);
 }
 
 /// The planner's statistics know only one namespace, so they give it no reason to use the index.
