@@ -145,12 +145,14 @@ impl Senders {
             drop(registered);
             if let Err(status) = ended {
                 // The receiver may be gone.
-                let _ = out.send(Err(status)).await;
+                let _ = out.send(Box::new(Err(status))).await;
             }
         };
         let tasks = &self.0.tasks;
         tasks.spawn(TaskKind::Stream, name, sending.instrument(span));
-        ReceiverStream::new(messages).boxed()
+        ReceiverStream::new(messages)
+            .map(|message| *message)
+            .boxed()
     }
 
     /// Remote shards of a cluster with an open stream from this shard.

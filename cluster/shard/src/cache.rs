@@ -116,9 +116,9 @@ struct Entries {
 /// look at the result) finds them, later readers may load them again.
 const CLOSED_KEPT: usize = 512;
 /// The same for all shards of a host. Beyond it, a shard that closes a run evicts its oldest ones.
-const HOST_CLOSED_KEPT: usize = 4_096;
+const HOST_CLOSED_KEPT: usize = 2_048;
 /// A shard may always keep this many, even if idle shards hold the host's whole allowance.
-const CLOSED_KEPT_MIN: usize = 8;
+const CLOSED_KEPT_MIN: usize = 4;
 /// Empty entries that a shard keeps. The newest ones are still in use, and cannot be evicted.
 const EMPTY_KEPT: usize = 8;
 
@@ -191,13 +191,14 @@ impl Entry {
         Host::recount(&host.cache_bytes, self.bytes.swap(0, Ordering::Relaxed), 0);
     }
 
-    /// The branches of the runs that are not replicated. A sender may still read the others.
-    fn local_branches(&self) -> Vec<String> {
+    fn branches(&self) -> Vec<String> {
         let Ok(cached) = self.cached.try_lock() else {
             return Vec::new();
         };
-        let local = cached.runs.iter().filter(|run| run.checksum.is_none());
-        let histories = local.flat_map(|run| &run.mutable_state.versions.histories);
+        let histories = cached
+            .runs
+            .iter()
+            .flat_map(|run| &run.mutable_state.versions.histories);
         histories
             .map(|history| history.branch.branch_id.to_string())
             .collect()
@@ -263,10 +264,7 @@ impl Cache {
         entries.queue(kind).push_back(Arc::downgrade(entry));
         let evicted = entries.evict_inactive(host, kind);
         drop(entries);
-        evicted
-            .iter()
-            .flat_map(|entry| entry.local_branches())
-            .collect()
+        evicted.iter().flat_map(|entry| entry.branches()).collect()
     }
 
     /// Forgets everything.

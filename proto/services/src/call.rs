@@ -13,8 +13,9 @@ use tonic::{
     codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
 };
 
-/// Each unary call allocates a buffer. Most messages need far less than tonic's 8 kB.
-fn unary_buffer() -> BufferSettings {
+/// Each call allocates a buffer, and a host has a stream for each shard. Most messages need far less
+/// than tonic's 8 kB.
+fn small_buffer() -> BufferSettings {
     BufferSettings::new(1_024, 32 * 1_024)
 }
 
@@ -47,7 +48,7 @@ impl Encoder for Raw {
     }
 
     fn buffer_settings(&self) -> BufferSettings {
-        unary_buffer()
+        small_buffer()
     }
 }
 
@@ -61,7 +62,7 @@ impl Decoder for Raw {
     }
 
     fn buffer_settings(&self) -> BufferSettings {
-        unary_buffer()
+        small_buffer()
     }
 }
 
@@ -113,6 +114,10 @@ impl<E: Wire, D: Wire> Encoder for Streamed<E, D> {
     type Item = E;
     type Error = Status;
 
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffer()
+    }
+
     fn encode(&mut self, item: E, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         Raw.encode(item.to_wire(), to)
     }
@@ -121,6 +126,10 @@ impl<E: Wire, D: Wire> Encoder for Streamed<E, D> {
 impl<E: Wire, D: Wire> Decoder for Streamed<E, D> {
     type Item = D;
     type Error = Status;
+
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffer()
+    }
 
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<D>, Status> {
         let bytes = Raw.decode(from)?;

@@ -52,7 +52,8 @@ pub(super) struct Connection<'a> {
     lanes: Lanes,
     applying: Applying<'a>,
     confirmations: Confirmations<'a>,
-    acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
+    /// Boxed, because even an idle channel has room for 32 messages.
+    acks: mpsc::Sender<Box<StreamWorkflowReplicationMessagesRequest>>,
     acked: Option<SyncReplicationState>,
     acked_at: Instant,
 }
@@ -90,7 +91,7 @@ impl PullStream {
         admitted.await.map_err(Status::from)?;
         self.last_task.lock().connect(&headers);
         let last_task = self.last_task.lock().clone();
-        if let Some(stored) = last_task.load(&self.deps.remotes, &self.key).await? {
+        if let Some(stored) = Box::pin(last_task.load(&self.deps.remotes, &self.key)).await? {
             // The sender must check this task before an acknowledgement lets it trim.
             self.last_task.lock().receive(stored);
             return Err(Ended::Recycled);
@@ -112,7 +113,7 @@ impl PullStream {
 impl<'a> Connection<'a> {
     pub fn new(
         stream: &'a PullStream,
-        acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
+        acks: mpsc::Sender<Box<StreamWorkflowReplicationMessagesRequest>>,
     ) -> Self {
         Self {
             stream,
@@ -218,7 +219,7 @@ impl<'a> Connection<'a> {
             }
             self.applying.push(Waiting {
                 lane,
-                task,
+                task: Box::new(task),
                 undecoded,
                 is_dead_letter: false,
             });
@@ -258,7 +259,7 @@ impl<'a> Connection<'a> {
                 .unwrap_or_default(),
             ..Default::default()
         };
-        match self.acks.try_send(request) {
+        match self.acks.try_send(Box::new(request)) {
             Ok(()) => {
                 self.acked = Some(state);
                 self.confirmations.sent(has_confirmation);

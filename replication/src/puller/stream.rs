@@ -77,7 +77,8 @@ pub(super) type WorkflowKey = (NamespaceId, WorkflowId);
 /// A task that waits for its turn.
 pub(super) struct Waiting {
     pub lane: Lane,
-    pub task: ReplicationTask,
+    /// Boxed, so that the empty queues of idle streams stay small.
+    pub task: Box<ReplicationTask>,
     pub undecoded: Option<Undecoded>,
     /// Set once the task is in the dead-letter queue.
     pub is_dead_letter: bool,
@@ -165,7 +166,7 @@ impl PullStream {
             source_cluster: self.cluster.to_string(),
             source_shard_id: self.key.server.shard.get(),
             shard_id: self.key.client.shard.get(),
-            task: Some(waiting.task.clone()),
+            task: Some((*waiting.task).clone()),
             reason: summary(status),
             time: Some(time::to_proto(Timestamp::from_nanos(
                 self.deps.clock.now_nanos(),

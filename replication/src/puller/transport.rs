@@ -109,7 +109,7 @@ impl Transport {
         (cluster, key): (&ClusterName, &StreamKey),
         options: Options,
         headers: MetadataMap,
-        acks: mpsc::Receiver<Ack>,
+        acks: mpsc::Receiver<Box<Ack>>,
     ) -> Result<Opened, Status> {
         let mut request = Request::from_parts(headers, Extensions::default(), acks);
         key.to_headers(request.metadata_mut());
@@ -196,7 +196,7 @@ fn connect(
 async fn open_on_link(
     link: Arc<Multiplexer>,
     window: u32,
-    request: Request<mpsc::Receiver<Ack>>,
+    request: Request<mpsc::Receiver<Box<Ack>>>,
 ) -> Result<Opened, Status> {
     let (headers, _, mut acks) = request.into_parts();
     let headers = headers.into_headers();
@@ -232,14 +232,16 @@ async fn open_separately(
     deps: &PullerDeps,
     cluster: &ClusterName,
     options: Options,
-    request: Request<mpsc::Receiver<Ack>>,
+    request: Request<mpsc::Receiver<Box<Ack>>>,
 ) -> Result<Opened, Status> {
     let lease = deps.remotes.lease(cluster, Traffic::Streams)?;
     let (headers, extensions, acks) = request.into_parts();
     let mut headers = headers.into_headers();
     headers.extend(deps.remotes.token()?.into_headers());
     let headers = MetadataMap::from_headers(headers);
-    let mut request = Request::from_parts(headers, extensions, ReceiverStream::new(acks));
+    let unbox = |ack: Box<Ack>| *ack;
+    let mut request =
+        Request::from_parts(headers, extensions, ReceiverStream::new(acks).map(unbox));
     add_version_headers(&mut request);
     let (channel, bytes_max) = (lease.channel(), INTERNAL_MESSAGE_BYTES_MAX);
     let opened =

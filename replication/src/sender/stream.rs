@@ -59,7 +59,8 @@ pub(super) struct SendStream {
     pub key: StreamKey,
     pub peer: Peer,
     pub source: Arc<dyn TaskSource>,
-    pub out: mpsc::Sender<Outbound>,
+    /// Boxed, because even an idle channel has room for 32 messages.
+    pub out: mpsc::Sender<Box<Outbound>>,
     pub clock: SharedClock,
     pub settings: Settings,
     pub clusters: Clusters,
@@ -403,7 +404,10 @@ impl SendStream {
             attributes: Some(Attributes::Messages(messages)),
             ..Default::default()
         };
-        self.out.send(Ok(response)).await.map_err(|_| End::Gone)?;
+        self.out
+            .send(Box::new(Ok(response)))
+            .await
+            .map_err(|_| End::Gone)?;
         (sent.reported, sent.at) = (Some(high.id), Instant::now());
         Ok(())
     }

@@ -207,6 +207,10 @@ impl MutableState {
         let Some(closed) = self.activities.0.remove(&id) else {
             return Err(corrupt(event, "its activity is not pending"));
         };
+        if self.activities.is_empty() {
+            // An emptied map keeps its root node, which has room for eleven activities of 1 kB each.
+            self.activities.0.clear();
+        }
         if closed.pause.is_some() {
             scope.now(event, TaskKind::Visibility);
         }
