@@ -11,7 +11,8 @@ from statistics import median
 import servers
 import usage
 from cases import CaseFailed
-from clusters import accepted
+from clusters import NAMES, accepted
+from counts import WorkMeter
 from frontends import NAMESPACE, bench
 from production_pair import Pair
 
@@ -19,6 +20,9 @@ Figures = dict[str, float]
 
 IN_FLIGHT = 64
 IDLE_SECONDS = 10
+COUNTED_RATE = 100
+# By then, the timeouts have fired and the queues are trimmed.
+SETTLE_SECONDS = 20
 FAN_OUT_WIDTHS = [190, 1900]
 FAN_OUT_ACTIVITIES = 3800
 
@@ -57,6 +61,18 @@ async def one_activity(pair: Pair, duration: float) -> Figures:
         "peak memory, MB": sum(usage.peak_memory_mb(pid) for pid in pair.pids.values()),
         "proportional memory under load, MB": proportional,
     }
+
+
+async def counts(pair: Pair, duration: float) -> Figures:
+    """Counts the work for each W2 before its expiry. Temporal is left out, because it cannot keep the rate on a small machine."""
+    if pair.active.is_temporal:
+        return {}
+    await accepted(pair.active, "namespace", "register", "-n", "counted", "--clusters", ",".join(NAMES), "--active-cluster", NAMES[0])
+    await pair.standby.client("counted")
+    meter = WorkMeter(pair)
+    section = await bench(pair.active, "w2", duration, "--rate", str(COUNTED_RATE), namespace="counted")
+    await asyncio.sleep(SETTLE_SECONDS)
+    return {name: count / section["total_workflows"] for name, count in sorted(meter.read().items())}
 
 
 @functools.cache
@@ -104,5 +120,5 @@ async def switchover(pair: Pair, _duration: float) -> Figures:
 
 
 WORKLOADS: dict[str, Callable[[Pair, float], Awaitable[Figures]]] = {
-    "idle": idle, "w2": one_activity, "go-sdk": go_sdk, "fan-out": fan_out, "switchover": switchover,
+    "idle": idle, "w2": one_activity, "go-sdk": go_sdk, "fan-out": fan_out, "switchover": switchover, "counts": counts,
 }

@@ -26,8 +26,8 @@ from production_pair import production_pair
 from run import executable, positive, prepare_process, subset_of
 from stores import postgres_server
 
-# Temporal keeps a pool for each service and store.
-POSTGRES_OPTIONS = "-c max_connections=400 -c shared_buffers=512MB"
+# Temporal keeps a pool for each service and store. The counts are read from the log.
+POSTGRES_OPTIONS = "-c max_connections=400 -c shared_buffers=512MB -c wal_keep_size=512MB"
 
 # The values of each figure, by figure and then by server.
 Results = dict[str, dict[str, list[float]]]
