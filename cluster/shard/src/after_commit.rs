@@ -70,6 +70,12 @@ impl Followers for Shard {
                 None => executable.dispatch(),
             }
         }
+        if run.is_closed {
+            for timeout in shard.timeouts.cancel(&run.run) {
+                shard.queues.done(&timeout);
+                self.mark_dirty();
+            }
+        }
         if let Some(at) = look_at {
             timers.arm(at, TimerAction::LoadWindow(self.clone()));
         }

@@ -46,8 +46,8 @@ pub(crate) struct Executable<S> {
     pub(crate) attempts: Attempts,
     /// Held while it waits for a retry or a change, or after it was read from a spill queue.
     pub(crate) room: Option<Room>,
-    /// Set when a stored copy has taken its place.
-    superseded: Option<Arc<AtomicBool>>,
+    /// Set when a stored copy has taken its place, or its run has closed.
+    pub(crate) superseded: Option<Arc<AtomicBool>>,
 }
 
 /// The action of a timer that is due.
@@ -182,7 +182,7 @@ impl<S> Executable<S> {
         }
     }
 
-    /// Whether a stored copy has taken its place.
+    /// Whether a stored copy has taken its place, or its run has closed.
     pub(crate) fn is_superseded(&self) -> bool {
         let superseded = |s: &Arc<AtomicBool>| s.load(Ordering::Acquire);
         self.superseded.as_ref().is_some_and(superseded)
@@ -245,6 +245,10 @@ impl<T> TimerQueue<T> {
 
     pub(crate) fn len(&self) -> usize {
         self.heap.lock().len()
+    }
+
+    pub(crate) fn sweep(&self, is_obsolete: impl Fn(&T) -> bool) {
+        self.heap.lock().sweep(is_obsolete);
     }
 
     /// When the first one is due.

@@ -18,7 +18,7 @@ use crate::{
     dispatcher::Dispatcher,
     host::Host,
     regenerate,
-    shard::{Shard, key_of},
+    shard::{Shard, TimerAction, key_of},
     txn::{Mode, Txn},
 };
 
@@ -59,6 +59,10 @@ pub(crate) async fn run(
         let remotes = host.remotes();
         let shards = FlushRound(take(&dispatcher));
         join_all(shards.0.iter().map(|shard| shard.flush(&remotes))).await;
+        // The timeout of a finished activity could otherwise stay in memory for days.
+        dispatcher
+            .timers
+            .sweep(|action| matches!(action, TimerAction::Fire(task) if task.is_superseded()));
         measure(&host, &dispatcher, &shards.0);
     }
     join_all(take(&dispatcher).iter().map(|shard| shard.flush_all())).await;

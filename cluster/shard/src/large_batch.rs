@@ -15,6 +15,8 @@ use schema_store::{
     history::{Direction, HistoryRange, HistoryStore},
 };
 
+use crate::small_batches;
+
 /// A part ends before the event that would take it beyond this size.
 const PART_BYTES: usize = 4 << 20;
 /// The key of field 1000 with a length of 16 bytes. The first and the next event id follow.
@@ -83,7 +85,7 @@ pub(crate) async fn read_batches(
 ) -> Result<Vec<HistoryNode>, StoreError> {
     let mut batches = Vec::new();
     loop {
-        let mut nodes = store.history_read(range.clone()).await?;
+        let mut nodes = small_batches::read(store, &range).await?;
         let mut parts = nodes.iter().enumerate();
         let Some((at, ids)) = parts.find_map(|(at, node)| Some((at, batch_of(node)?))) else {
             batches.append(&mut nodes);
@@ -171,11 +173,15 @@ mod tests {
 
     /// A batch whose events have 1.5 MiB each, so two fit in a part.
     fn node(branch_id: &str, ids: Range<i64>) -> HistoryNode {
+        node_with(3 << 19, branch_id, ids)
+    }
+
+    fn node_with(event_bytes: usize, branch_id: &str, ids: Range<i64>) -> HistoryNode {
         let event = |event_id| HistoryEvent {
             event_id,
             attributes: Some(Attributes::WorkflowExecutionSignaledEventAttributes(
                 WorkflowExecutionSignaledEventAttributes {
-                    signal_name: "s".repeat(3 << 19),
+                    signal_name: "s".repeat(event_bytes),
                     ..Default::default()
                 },
             )),
@@ -238,6 +244,53 @@ mod tests {
             until: ids.end,
             limit,
             direction,
+        }
+    }
+
+    #[tokio::test]
+    async fn shared_rows_read_like_separate_ones() {
+        let nodes = [
+            ("a", 1..3),
+            ("a", 3..4),
+            ("a", 4..6),
+            ("a", 6..7),
+            ("a", 7..9),
+            ("a", 9..10),
+            ("b", 5..6),
+            ("b", 6..10),
+        ];
+        let nodes = Vec::from(nodes.map(|(branch, ids)| node_with(600, branch, ids)));
+        let rows = small_batches::pack(nodes.clone());
+        let events = |row: &HistoryNode| History::from_wire(row.data.clone()).unwrap().events.len();
+        assert_eq!(Vec::from_iter(rows.iter().map(events)), [6, 3, 5]);
+        let separate = store(nodes).await.history;
+        let shared = store(rows).await.history;
+        for ids in (1..11).flat_map(|from| (from + 1..12).map(move |until| from..until)) {
+            for (branch, limit) in [("a", 1), ("a", 3), ("a", 9), ("b", 1), ("b", 3), ("b", 9)] {
+                for direction in [Direction::Forward, Direction::Reverse] {
+                    let range = range(branch, ids.clone(), limit, direction);
+                    let expected = separate.history_read(range.clone()).await.unwrap();
+                    assert!(
+                        read_batches(&*shared, range.clone()).await.unwrap() == expected,
+                        "{range:?}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_truncated_shared_row_is_reported() {
+        let whole = small_batches::pack(vec![node_with(1, "a", 1..2), node_with(1, "a", 2..3)]);
+        for length in 2..whole[0].data.len() {
+            let mut rows = whole.clone();
+            rows[0].data.truncate(length);
+            let read = read_batches(
+                &*store(rows).await.history,
+                range("a", 1..3, 9, Direction::Forward),
+            )
+            .await;
+            assert!(matches!(read, Err(StoreError::Corrupt(_))), "{length}");
         }
     }
 

@@ -20,6 +20,7 @@
 
 mod admission;
 mod after_commit;
+mod armed_timeouts;
 mod background;
 mod barriers;
 mod branches;
@@ -58,6 +59,7 @@ mod rejections;
 mod rollback;
 mod scrub;
 mod shard;
+mod small_batches;
 pub mod stored;
 mod stored_timers;
 mod task_limits;

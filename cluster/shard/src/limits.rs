@@ -21,7 +21,7 @@ macro_rules! keys {
         $(static $key: Key<$t> = Key::new($name, $default, $doc)$(.$option($($value)?))*;)*
 
         /// The live settings that shards obey.
-        pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS, &COMMIT_LANES];
+        pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS, &VISIBILITY_DELAY, &COMMIT_LANES];
     };
 }
 
@@ -32,6 +32,13 @@ pub static EXTERNAL_PAYLOADS: Key<bool> = Key::new(
     "Whether describe and list responses report the count and size of payloads that SDKs store externally.",
 )
 .per_namespace();
+
+/// How long the visibility row of a new run waits for the run to close.
+pub(crate) static VISIBILITY_DELAY: Key<Duration> = Key::new(
+    "history.visibilityStartDelay",
+    Duration::from_millis(250),
+    "Age at which an open run appears in lists. A run that closes sooner is listed then, with one write instead of two. 0 lists new runs without this delay; the maximum is 2s.",
+);
 
 /// Overrides the number of commit lanes.
 pub static COMMIT_LANES: Key<usize> = Key::new(

@@ -6,6 +6,7 @@ use cluster_core::TaskKind;
 use cluster_runtime::Metrics;
 use cluster_shard_state::{ExecutionMode, Outcome};
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+use schema_store::execution::{CommitBatch, RunUpdate};
 
 /// Upper bounds of batch sizes.
 const SIZES: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0];
@@ -17,6 +18,7 @@ const TASK: &[&str] = &["service_name", "operation"];
 pub(crate) struct Meters {
     pub(crate) batches: IntCounterVec,
     pub(crate) updates: IntCounter,
+    pub(crate) rows: IntCounterVec,
     pub(crate) commit_seconds: Histogram,
     pub(crate) confirmation_seconds: Histogram,
     pub(crate) unconfirmed_calls: IntCounter,
@@ -55,6 +57,7 @@ impl Meters {
                 "meridian_commit_updates_total",
                 "Workflow transactions committed.",
             ),
+rows: m.counters("meridian_commit_rows_total", "Rows of history, outbox and timers that commits have sent to the database, by kind.", &["kind"]),
             commit_seconds: m.latency("meridian_commit_seconds", "Duration of a database commit."),
             confirmation_seconds: m.latency(
                 "meridian_confirmation_seconds",
@@ -145,6 +148,16 @@ impl Meters {
                 &["kind"],
             ),
         }
+    }
+
+    pub(crate) fn count_rows(&self, batch: &CommitBatch) {
+        let count = |kind, rows: fn(&RunUpdate) -> usize| {
+            let rows: usize = batch.updates.iter().map(rows).sum();
+            self.rows.with_label_values(&[kind]).inc_by(rows as u64);
+        };
+        count("history", |update| update.history.len());
+        count("outbox", |update| update.outbox.len());
+        count("timer", |update| update.timers.len());
     }
 }
 

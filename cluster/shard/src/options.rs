@@ -149,7 +149,8 @@ impl Default for ShardsOptions {
             lane_capacity_bytes: 64 << 20,
             cache_bytes: 128 << 20,
             event_cache_bytes: 32 << 20,
-            near_timer: Duration::from_secs(5),
+            // Covers the default timeouts of a workflow task, which are almost always cancelled.
+            near_timer: Duration::from_secs(11),
             timer_window: Duration::from_secs(60),
             write_behind_after: Duration::from_millis(250),
             progress_every: Duration::from_secs(1),

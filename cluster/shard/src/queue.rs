@@ -17,6 +17,7 @@ pub(crate) mod visibility;
 mod wait_list;
 mod worker_checks;
 pub(crate) mod workers;
+mod young_runs;
 
 pub use executor::{Executor, Executors};
 pub use remove::Removal;

@@ -21,6 +21,7 @@ use proto_ids::{
 use tokio::time::Instant;
 
 use crate::{
+    armed_timeouts::ArmedTimeouts,
     cache::{Cache, Entry},
     changes::Changes,
     commit::Lane,
@@ -59,6 +60,7 @@ pub(crate) struct ShardInner {
     pub(crate) queues: Queues,
     /// Tasks that wait for a change.
     pub(crate) wait_list: Opaque<Mutex<WaitList<Executable>>>,
+    pub(crate) timeouts: ArmedTimeouts,
     pub(crate) watchers: Watchers,
     pub(crate) changes: Changes,
     /// Cancelled when the change log has the earlier owners' entries.
@@ -127,6 +129,7 @@ impl Shard {
                 ownership: Mutex::new(ownership),
                 cache: Cache::default(),
                 queues,
+                timeouts: ArmedTimeouts::default(),
                 wait_list: Opaque::new(Mutex::default()),
                 watchers: Watchers::default(),
                 changes: Changes::default(),

@@ -13,6 +13,7 @@ mod cluster;
 mod completion_pages;
 mod compression;
 mod console;
+mod cost;
 mod deletion;
 mod extreme_input;
 mod failing_over;

@@ -126,6 +126,7 @@ impl<S: Owner + Followers> Prepared<S> {
             rescheduled: part.rescheduled,
             history: part.update.history.clone(),
             deleted: matches!(part.update.row, RowWrite::Delete),
+            is_closed: part.is_closed,
             change: part.change.map(|change| CommittedChange {
                 position,
                 change,

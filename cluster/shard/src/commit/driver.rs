@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     host::{Host, MISSING_COMMIT, ROLLED_BACK},
-    large_batch,
+    large_batch, small_batches,
 };
 
 /// Pauses while the store cannot be reached.
@@ -107,12 +107,14 @@ impl<S: Owner + Followers> Driver<S> {
         self.round = begun.elapsed();
     }
 
-    /// Below format level 5, a host would replicate each part as a batch of its own.
-    fn split_large_batches(&self, batch: &mut CommitBatch) {
+    /// Turns event batches into rows. A host below the format level would replicate each row as a batch.
+    fn arrange_history(&self, batch: &mut CommitBatch) {
+        let level = self.host.deps.clusters.format_level();
         for update in &mut batch.updates {
-            if update.history.iter().any(large_batch::is_large)
-                && self.host.deps.clusters.format_level() >= FormatLevel::V5
-            {
+            if 1 < update.history.len() && FormatLevel::V6 <= level {
+                update.history = small_batches::pack(std::mem::take(&mut update.history));
+            }
+            if update.history.iter().any(large_batch::is_large) && FormatLevel::V5 <= level {
                 let nodes = std::mem::take(&mut update.history).into_iter();
                 update.history = nodes.flat_map(large_batch::split).collect();
             }
@@ -154,7 +156,7 @@ impl<S: Owner + Followers> Driver<S> {
                 }
             };
             self.seq = prepared.batch.seq;
-            self.split_large_batches(&mut prepared.batch);
+            self.arrange_history(&mut prepared.batch);
             if mutant::is(Mutant::AnswerBeforeCommit) {
                 let proof = Committed::by_store();
                 part.iter().for_each(|write| write.ticket.end(Ok(&proof)));
@@ -348,6 +350,7 @@ impl<S: Owner + Followers> Driver<S> {
         let count = prepared.count;
         let begun = Instant::now();
         let batch = std::mem::take(&mut prepared.batch);
+        meters.count_rows(&batch);
         let span = tracing::debug_span!("commit", lane = self.lane.name(), runs = count);
         let ended = self.send(batch, epoch).instrument(span).await;
         meters.commit_seconds.observe(begun.elapsed().as_secs_f64());

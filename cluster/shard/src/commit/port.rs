@@ -99,5 +99,6 @@ pub(crate) struct CommittedRun {
     pub(crate) rescheduled: Vec<Rescheduled>,
     pub(crate) history: Vec<HistoryNode>,
     pub(crate) deleted: bool,
+    pub(crate) is_closed: bool,
     pub(crate) change: Option<CommittedChange>,
 }

@@ -39,7 +39,8 @@ impl Drop for Due<'_> {
 
 impl Executable {
     /// Dispatches a stored timer task no earlier than `at`.
-    pub(crate) fn arm(self, at: Timestamp) {
+    pub(crate) fn arm(mut self, at: Timestamp) {
+        self.superseded = self.shard.0.timeouts.add(&self.task);
         let at = fire_time(&self.task.task.kind, at);
         let dispatcher = self.shard.0.dispatcher.clone();
         dispatcher.timers.arm(at, TimerAction::Fire(self));
@@ -102,6 +103,7 @@ pub(crate) async fn run(
 fn fire(due: DueItem<TimerAction>, host: &Host, now: Timestamp) {
     match due.value {
         TimerAction::Fire(executable) => {
+            executable.shard.0.timeouts.remove(&executable.task);
             let late = now.since(due.at);
             host.meters.timer_lateness.observe(late.as_secs_f64());
             if !executable.is_obsolete() {

@@ -17,7 +17,10 @@ use schema_store::{
 };
 use tokio::time::Instant;
 
-use super::attribute_backfill::index_by_field;
+use super::{
+    attribute_backfill::index_by_field,
+    young_runs::{self, YoungRuns},
+};
 use crate::{
     dispatcher::{Dispatcher, WantedRow},
     error::{ReadError, ShardError},
@@ -54,6 +57,7 @@ pub(crate) async fn run(
         dispatcher: dispatcher.clone(),
         writer,
         taken: Vec::new(),
+        young: YoungRuns::default(),
         pieces: VecDeque::new(),
         written: 0,
     };
@@ -87,6 +91,8 @@ pub(crate) async fn run(
         }
         let began = Instant::now();
         work.taken = inbox.take(options.visibility_batch);
+        work.young
+            .release(&mut work.taken, options.visibility_batch);
         let round = async {
             work.build().await;
             work.write().await;
@@ -126,6 +132,7 @@ struct Work {
     dispatcher: Arc<Dispatcher<Shard>>,
     writer: usize,
     taken: Vec<(RunKey, Wanted)>,
+    young: YoungRuns,
     pieces: VecDeque<Piece>,
     /// Rows written so far: others are written while one fails.
     written: u64,
@@ -142,9 +149,13 @@ impl<S> Piece<S> {
 }
 
 impl Work {
-    /// When the first piece is to be tried.
+    /// When the first piece is to be tried, or the first held row is to be written.
     fn due(&self) -> Option<Instant> {
-        self.pieces.iter().map(|p| p.not_before).min()
+        self.pieces
+            .iter()
+            .map(|p| p.not_before)
+            .chain(self.young.due())
+            .min()
     }
 
     /// Spills rows until few enough wait for a retry. Returns whether there were too many.
@@ -194,6 +205,10 @@ impl Work {
         for ((key, wanted), read) in std::mem::take(&mut self.taken).into_iter().zip(reads) {
             match read {
                 Ok(mut record) => {
+                    if let Some(delay) = young_runs::remaining_delay(&self.host, &record) {
+                        self.young.hold(key, wanted, delay);
+                        continue;
+                    }
                     hide_external_payloads(&self.host, &key, &mut record);
                     let write = VisibilityWrite::Put(Box::new(record));
                     rows.push(Row { key, wanted, write });
@@ -318,6 +333,7 @@ impl Work {
 
 impl Drop for Work {
     fn drop(&mut self) {
+        self.taken.extend(self.young.drain());
         let rows = self.pieces.drain(..).flat_map(|piece| piece.batch.rows);
         let left = rows.map(|row| row.wanted);
         for wanted in self.taken.drain(..).map(|(_, wanted)| wanted).chain(left) {

@@ -9,7 +9,7 @@ use schema_store::{
 };
 
 use super::damage::{CheckError, Damage};
-use crate::{record, shard::Shard};
+use crate::{record, shard::Shard, small_batches};
 
 /// A history up to this size is read in pages of [`NODES_SMALL`] nodes.
 const SMALL_HISTORY_BYTES: i64 = 4 << 20;
@@ -80,7 +80,7 @@ impl<'a> BranchReader<'a> {
                 limit: self.nodes_per_page,
                 direction: Direction::Forward,
             };
-            let nodes = store.history_read(range).await;
+            let nodes = small_batches::read(&**store, &range).await;
             let nodes = nodes.map_err(|error| CheckError::of_read(error, damage))?;
             let is_last_page = nodes.len() < self.nodes_per_page;
             let repeated = nodes.first().is_some_and(|n| Some(n.node_id) == last_node);

@@ -23,6 +23,8 @@ pub struct MergedRun {
     pub rescheduled: Vec<Rescheduled>,
     /// Its entry in the change log, if any of the writes is a change.
     pub change: Option<RunChange>,
+    /// Whether the last of the writes with the run's state leaves it closed or deleted.
+    pub is_closed: bool,
 }
 
 /// Merges as many writes as one batch can express, from the front; each is one transaction's, on one workflow id.
@@ -92,6 +94,7 @@ impl Batch {
                     tasks: tasks.collect(),
                     rescheduled: run.rescheduled,
                     change,
+                    is_closed: false,
                 });
                 (at, run.current)
             }
@@ -122,6 +125,9 @@ impl Batch {
                 (at, run.current)
             }
         };
+        if let Some(progress) = run.progress {
+            self.merged[at].is_closed = progress.closed;
+        }
         let Some(current) = current else { return };
         match self.pointers.get(&(shard, workflow.clone())) {
             Some(&holder) => {

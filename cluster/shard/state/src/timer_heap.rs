@@ -7,10 +7,15 @@ use std::{
 
 use proto_ids::Timestamp;
 
+/// A smaller heap is not worth a sweep.
+const SWEEP_LEN_MIN: usize = 512;
+
 /// The armed timers, each with what it stands for.
 pub struct TimerHeap<T> {
     items: BinaryHeap<Reverse<Item<T>>>,
     armed: u64,
+    /// The fewest timers since the last sweep.
+    swept_len: usize,
 }
 
 struct Item<T> {
@@ -33,6 +38,7 @@ impl<T> Default for TimerHeap<T> {
         Self {
             items: BinaryHeap::new(),
             armed: 0,
+            swept_len: 0,
         }
     }
 }
@@ -75,6 +81,20 @@ impl<T> TimerHeap<T> {
         }
         self.items = items.into();
         fired
+    }
+
+    /// Removes obsolete timers, and frees the memory of a past burst. It scans the heap only once
+    /// that has doubled, so frequent calls add a constant cost to each timer.
+    pub fn sweep(&mut self, is_obsolete: impl Fn(&T) -> bool) {
+        self.swept_len = self.swept_len.min(self.len());
+        if 2 * self.swept_len + SWEEP_LEN_MIN < self.len() {
+            self.items.retain(|item| !is_obsolete(&item.0.value));
+            self.swept_len = self.len();
+        }
+        let needed = self.len() + SWEEP_LEN_MIN;
+        if 4 * needed < self.items.capacity() {
+            self.items.shrink_to(2 * needed);
+        }
     }
 
     /// Timers that are armed.

@@ -1,0 +1,179 @@
+//! The work for one replicated workflow. In simulated time, these counts are exact.
+
+use std::time::Duration;
+
+use proto_messages::temporal::api::{
+    command::v1::{Command, command::Attributes},
+    enums::v1::{CommandType, TaskQueueKind},
+    taskqueue::v1::{StickyExecutionAttributes, TaskQueue},
+    workflowservice::v1 as api,
+};
+use scenarios_sim::test_env::simulate;
+use tokio::time::sleep;
+
+use crate::cluster::{
+    Cluster, activity, poll_request, register, start_request, start_with_worker, within,
+};
+
+/// Longer than every timeout of the workflow.
+const SETTLED: Duration = Duration::from_secs(90);
+
+#[derive(Debug, PartialEq)]
+struct Cost {
+    transactions: u64,
+    history_rows: u64,
+    outbox_rows: u64,
+    timer_rows: u64,
+    visibility_rows: u64,
+    task_attempts: u64,
+}
+
+fn sum(cluster: &Cluster, metric: &str, label: &str) -> u64 {
+    let text = cluster.node.metrics().text();
+    let lines = text
+        .lines()
+        .filter(|line| line.split(['{', ' ']).next() == Some(metric) && line.contains(label));
+    lines
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
+        .sum()
+}
+
+fn cost(cluster: &Cluster) -> Cost {
+    let rows = |kind| {
+        sum(
+            cluster,
+            "meridian_commit_rows_total",
+            &format!("kind=\"{kind}\""),
+        )
+    };
+    Cost {
+        transactions: sum(cluster, "meridian_commit_updates_total", ""),
+        history_rows: rows("history"),
+        outbox_rows: rows("outbox"),
+        timer_rows: rows("timer"),
+        visibility_rows: sum(cluster, "meridian_visibility_writes_total", ""),
+        task_attempts: sum(cluster, "task_requests", ""),
+    }
+}
+
+/// Runs a workflow with one activity, as a worker with a sticky queue does. Each task takes `step`.
+async fn run_workflow(cluster: &Cluster, id: &str, step: Duration) {
+    let sticky = TaskQueue {
+        name: "sticky".into(),
+        kind: TaskQueueKind::Sticky.into(),
+        normal_name: "orders".into(),
+    };
+    let workflow_task = async |task_queue, command| {
+        let mut client = cluster.workflows();
+        let poll = api::PollWorkflowTaskQueueRequest {
+            task_queue,
+            ..poll_request()
+        };
+        let task = client
+            .poll_workflow_task_queue(within(poll, 20_000))
+            .await
+            .unwrap()
+            .into_inner();
+        sleep(step).await;
+        let completion = api::RespondWorkflowTaskCompletedRequest {
+            namespace: "orders".into(),
+            task_token: task.task_token,
+            commands: vec![command],
+            sticky_attributes: Some(StickyExecutionAttributes {
+                worker_task_queue: Some(sticky.clone()),
+                schedule_to_start_timeout: Duration::from_secs(10).try_into().ok(),
+            }),
+            ..Default::default()
+        };
+        client
+            .respond_workflow_task_completed(completion)
+            .await
+            .unwrap();
+    };
+    let activity_task = async {
+        let mut client = cluster.workflows();
+        let poll = api::PollActivityTaskQueueRequest {
+            namespace: "orders".into(),
+            task_queue: poll_request().task_queue,
+            ..Default::default()
+        };
+        let task = client
+            .poll_activity_task_queue(within(poll, 20_000))
+            .await
+            .unwrap()
+            .into_inner();
+        sleep(step).await;
+        let completion = api::RespondActivityTaskCompletedRequest {
+            namespace: "orders".into(),
+            task_token: task.task_token,
+            ..Default::default()
+        };
+        client
+            .respond_activity_task_completed(completion)
+            .await
+            .unwrap();
+    };
+    let complete = Command {
+        command_type: CommandType::CompleteWorkflowExecution.into(),
+        attributes: Some(Attributes::CompleteWorkflowExecutionCommandAttributes(
+            Default::default(),
+        )),
+        ..Default::default()
+    };
+    let start = async {
+        sleep(step).await;
+        cluster
+            .workflows()
+            .start_workflow_execution(start_request(id))
+            .await
+            .unwrap();
+    };
+    tokio::join!(
+        workflow_task(poll_request().task_queue, activity("pay")),
+        activity_task,
+        workflow_task(Some(sticky.clone()), complete),
+        start,
+    );
+}
+
+#[tokio::test]
+async fn a_workflow_with_one_activity() {
+    simulate();
+    let west = start_with_worker("west", |_| ()).await;
+    let east = start_with_worker("east", |_| ()).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    sleep(Duration::from_secs(10)).await;
+
+    run_workflow(&west, "a", Duration::from_millis(50)).await;
+    sleep(SETTLED).await;
+
+    let active = Cost {
+        transactions: 4,
+        history_rows: 4,
+        outbox_rows: 4,
+        timer_rows: 1,
+        visibility_rows: 1,
+        task_attempts: 4,
+    };
+    let standby = Cost {
+        task_attempts: 7,
+        ..active
+    };
+    assert_eq!([cost(&west), cost(&east)], [active, standby]);
+}
+
+#[tokio::test]
+async fn the_timeouts_of_finished_tasks_leave_memory_before_they_are_due() {
+    simulate();
+    let west = start_with_worker("west", |_| ()).await;
+    register(&west, "orders", &["west"]).await;
+    // Each arms four timeouts.
+    for n in 0..300 {
+        run_workflow(&west, &n.to_string(), Duration::from_millis(1)).await;
+    }
+    sleep(Duration::from_secs(1)).await;
+    let armed = sum(&west, "meridian_queue_waiting", "\"armed\"");
+    assert!((1..600).contains(&armed), "{armed}");
+}
