@@ -147,3 +147,14 @@ async def field_rate_limit_of_a_pinned_version(t: Steps) -> None:
 @case
 async def field_rate_limit_of_the_current_version(t: Steps) -> None:
     await note_rate_limits(t, "AUTO_UPGRADE")
+
+
+@case
+async def field_reasons_to_continue_as_new_in_a_retried_task(t: Steps) -> None:
+    await t.start()
+    for _ in range(3):
+        await t.signal("large", "s" * 1_500_000, quiet=True)
+    await t.fail(await t.quietly())
+    await t.done(await t.quietly())
+    history = (await t.call("GetWorkflowExecutionHistoryReverse", quiet=True, maximumPageSize=3, **t.execution()))["history"]
+    t.note("reasons", history["events"][1]["workflowTaskStartedEventAttributes"].get("suggestContinueAsNewReasons"))

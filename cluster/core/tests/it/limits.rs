@@ -187,7 +187,9 @@ fn what_an_attempt_was_told_of_its_history_stays_when_limits_change() {
     let told = &transient[1].attributes;
     assert!(
         matches!(told, Some(Attributes::WorkflowTaskStartedEventAttributes(a))
-        if a.suggest_continue_as_new && a.history_size_bytes > 0)
+        if a.suggest_continue_as_new
+            && a.suggest_continue_as_new_reasons.len() == 1
+            && a.history_size_bytes > 0)
     );
     run.limits.history_count_suggest_continue_as_new = 1_000;
     run.complete(vec![]);

@@ -188,6 +188,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
             speculative: false,
             identity: v.text(),
             suggest_continue_as_new: true,
+            suggest_continue_as_new_reasons: vec![1],
             history_size: v.n(),
         }),
         first_workflow_task_scheduled: true,

@@ -132,6 +132,7 @@ impl MutableState {
         task.identity = a.identity.clone();
         task.started_time = event_time(event);
         task.suggest_continue_as_new = a.suggest_continue_as_new;
+        task.suggest_continue_as_new_reasons = a.suggest_continue_as_new_reasons.clone();
         task.history_size = a.history_size_bytes;
         let kind = TaskKind::WorkflowTaskTimeout {
             scheduled_event_id: task.scheduled_event_id,

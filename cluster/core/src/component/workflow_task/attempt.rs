@@ -63,10 +63,7 @@ pub(super) fn start_pending(
 fn start_outside_history(decision: &mut Decision<'_>, request_id: &str, identity: &str) {
     let now = decision.now();
     let version = decision.version();
-    let suggest = !decision
-        .ms
-        .suggests_continue_as_new(decision.ctx.limits)
-        .is_empty();
+    let reasons = decision.ms.suggests_continue_as_new(decision.ctx.limits);
     decision
         .ms
         .announce_target_version(&decision.ctx.limits.deployments);
@@ -79,7 +76,8 @@ fn start_outside_history(decision: &mut Decision<'_>, request_id: &str, identity
     task.started_time = now;
     task.request_id = request_id.to_owned();
     task.identity = identity.to_owned();
-    task.suggest_continue_as_new = suggest;
+    task.suggest_continue_as_new = !reasons.is_empty();
+    task.suggest_continue_as_new_reasons = reasons.into_vec();
     task.history_size = execution_info.history_size;
     let kind = TaskKind::WorkflowTaskTimeout {
         scheduled_event_id: task.scheduled_event_id,

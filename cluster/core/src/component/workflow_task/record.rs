@@ -44,6 +44,7 @@ pub(crate) fn workflow_task(s: &WorkflowTask) -> stored::WorkflowTask {
         sticky: s.sticky,
         identity: s.identity.clone(),
         suggest_continue_as_new: s.suggest_continue_as_new,
+        suggest_continue_as_new_reasons: s.suggest_continue_as_new_reasons.clone(),
         history_size: s.history_size,
     }
 }
@@ -63,6 +64,7 @@ pub(crate) fn read_workflow_task(s: stored::WorkflowTask) -> WorkflowTask {
         sticky: s.sticky,
         identity: s.identity,
         suggest_continue_as_new: s.suggest_continue_as_new,
+        suggest_continue_as_new_reasons: s.suggest_continue_as_new_reasons,
         history_size: s.history_size,
         ..WorkflowTask::default()
     }

@@ -37,6 +37,8 @@ pub struct WorkflowTask {
     pub identity: String,
     /// Told to the worker with the started event.
     pub suggest_continue_as_new: bool,
+    /// The reasons for that suggestion. Empty if a release before 0.6.0 stored the task.
+    pub suggest_continue_as_new_reasons: Vec<i32>,
     /// History bytes told to the worker with the started event.
     pub history_size: i64,
 }

@@ -184,6 +184,7 @@ impl WorkflowTask {
             identity: self.identity.clone(),
             request_id: self.request_id.clone(),
             suggest_continue_as_new: self.suggest_continue_as_new,
+            suggest_continue_as_new_reasons: self.suggest_continue_as_new_reasons.clone(),
             history_size_bytes: self.history_size,
             target_worker_deployment_version_changed: ms.announced_target().is_some(),
             ..Default::default()
