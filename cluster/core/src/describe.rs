@@ -178,6 +178,7 @@ fn extended(ms: &MutableState) -> view::WorkflowExecutionExtendedInfo {
         run_expiration_time: time(run_expires),
         cancel_requested: ms.execution_info.cancel_request.is_some(),
         original_start_time: time(ms.start.start_time),
+        propagated_nexus_serialization_context: ms.start.nexus_context.as_deref().cloned(),
         reset_run_id: ms.execution_info.reset_run_id.as_str().to_owned(),
         request_id_infos: (!request_id.is_empty())
             .then_some((request_id, started))

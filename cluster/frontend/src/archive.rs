@@ -10,8 +10,9 @@ use proto_ids::{FormatLevel, RunKey};
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution,
     enums::v1::HistoryEventFilterType,
-    history::v1::History,
+    history::v1::{History, HistoryEvent, history_event::Attributes},
     namespace::v1::NamespaceConfig,
+    nexus::v1::PropagatedSerializationContext,
     workflowservice::v1::{
         DescribeWorkflowExecutionResponse, GetWorkflowExecutionHistoryRequest,
         GetWorkflowExecutionHistoryResponse, GetWorkflowExecutionHistoryReverseRequest,
@@ -62,23 +63,27 @@ impl ArchivedRun {
             Ok(response) => return Ok(response),
             Err(not_found) => not_found,
         };
-        let page = if request.history_event_filter_type() == HistoryEventFilterType::CloseEvent {
-            let close = self.find().await?.ok_or(not_found)?.close_event().await;
-            HistoryPage {
-                events: vec![close.map_err(to_status)?],
-                ..Default::default()
-            }
-        } else {
-            self.page(Order::Forward, request.maximum_page_size, token)
-                .await?
-                .ok_or(not_found)?
-        };
+        let (context, page) =
+            if request.history_event_filter_type() == HistoryEventFilterType::CloseEvent {
+                let history = self.find().await?.ok_or(not_found)?;
+                let start = history.start_event().await.map_err(to_status)?;
+                let page = HistoryPage {
+                    events: vec![history.close_event().await.map_err(to_status)?],
+                    ..Default::default()
+                };
+                (nexus_context(&start), page)
+            } else {
+                let page = self.page(Order::Forward, request.maximum_page_size, token);
+                let page = page.await?.ok_or(not_found)?;
+                (page.events.first().and_then(nexus_context), page)
+            };
         Ok(GetWorkflowExecutionHistoryResponse {
             history: Some(History {
                 events: page.events,
             }),
             next_page_token: page.next_page_token,
             archived: true,
+            propagated_nexus_serialization_context: context,
             ..Default::default()
         })
     }
@@ -142,6 +147,15 @@ impl ArchivedRun {
         self.location
             .as_ref()
             .map_err(|error| to_status(error.clone()))
+    }
+}
+
+fn nexus_context(event: &HistoryEvent) -> Option<PropagatedSerializationContext> {
+    match event.attributes.as_ref()? {
+        Attributes::WorkflowExecutionStartedEventAttributes(start) => {
+            start.propagated_nexus_serialization_context.clone()
+        }
+        _ => None,
     }
 }
 

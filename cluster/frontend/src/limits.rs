@@ -119,13 +119,13 @@ pub(crate) static STANDALONE_OPERATED: Key<bool> = Key::new(
 pub(crate) static TIME_SKIPPING: Key<bool> = Key::new(
     "frontend.WorkflowTimeSkippingEnabled",
     false,
-    "Whether time skipping may be enabled for a workflow, so that it skips the time in which it only waits. Workflows that already have it keep it.",
+    "Whether time skipping may be enabled for a workflow, so that it skips the time in which it only waits. Workflows that already have it keep it. Also named `system.workflowTimeSkippingEnabled`.",
 )
 .per_namespace();
 pub(crate) static TIME_SKIPS: Key<usize> = Key::new(
     "frontend.WorkflowTimeSkippingMaxSkipPerSession",
     200,
-    "Number of skips after which a workflow stops skipping time, unless the request sets its own number.",
+    "Number of skips after which a workflow stops skipping time, unless the request sets its own number. Also named `system.timeSkippingMaxSkipPerSession`.",
 )
 .per_namespace();
 pub(crate) static RULES_API: Key<bool> = Key::new(

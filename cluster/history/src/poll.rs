@@ -218,6 +218,7 @@ pub fn activity_task(
         header: ms.start.header.clone(),
         input: ms.start.input.clone(),
         scheduled_time: time(ms.start.start_time),
+        propagated_nexus_serialization_context: ms.start.nexus_context.as_deref().cloned(),
         ..task
     }
 }

@@ -43,6 +43,18 @@ const RENAMED: [(&str, &str); 1] = [(
     "callback.allowedAddresses",
 )];
 
+/// The names that Temporal 1.33 gave to settings, and Meridian's names. A file can use either.
+const ALIASES: [(&str, &str); 2] = [
+    (
+        "system.workflowTimeSkippingEnabled",
+        "frontend.WorkflowTimeSkippingEnabled",
+    ),
+    (
+        "system.timeSkippingMaxSkipPerSession",
+        "frontend.WorkflowTimeSkippingMaxSkipPerSession",
+    ),
+];
+
 /// The content of a file.
 #[derive(Debug, Default)]
 struct Read {
@@ -219,14 +231,19 @@ fn parse(text: &str) -> anyhow::Result<Read> {
         .collect();
     let mut found = Read::default();
     for entry in file {
-        let Some(setting) = known.get(&entry.key.to_lowercase()) else {
+        let alias = ALIASES
+            .iter()
+            .find(|(alias, _)| alias.eq_ignore_ascii_case(&entry.key));
+        let name = alias.map_or(entry.key.as_str(), |(_, name)| name);
+        let Some(setting) = known.get(&name.to_lowercase()) else {
             found.unknown.push(entry.key);
             continue;
         };
         let place = format!("line {}: {}", entry.line, entry.key);
         let mut warn = |text: &str| found.warnings.push(format!("{place}: {text}"));
         let scoped = match scoped(*setting, entry, &mut warn) {
-            Err(error) if ONCE_IGNORED.contains(&setting.name()) => {
+            // Earlier releases ignored the aliases too, and their files must still load.
+            Err(error) if alias.is_some() || ONCE_IGNORED.contains(&setting.name()) => {
                 warn(&format!("the entry is skipped: {error}"));
                 None
             }
@@ -342,6 +359,16 @@ mod input_tests;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_alias_sets_its_setting_and_never_fails_the_file() {
+        for ((alias, name), value) in ALIASES.into_iter().zip(["true", "5"]) {
+            let text = format!("{alias}: [{{ value: {value} }}, {{ value: wrong }}]");
+            let found = parse(&text).unwrap();
+            assert_eq!(found.values[name].len(), 1);
+            assert_eq!(notes(&found).len(), 1);
+        }
+    }
 
     #[test]
     fn an_invalid_value_that_an_earlier_release_ignored_is_only_reported() {

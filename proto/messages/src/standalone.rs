@@ -80,6 +80,7 @@ pub fn start(
         on_conflict_options: attaches.then_some(attach),
         completion_callbacks: request.completion_callbacks,
         links: request.links,
+        propagated_nexus_serialization_context: request.propagated_nexus_serialization_context,
         ..Default::default()
     };
     let activity = ScheduleActivityTaskCommandAttributes {

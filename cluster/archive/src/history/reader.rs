@@ -85,6 +85,12 @@ impl<'a> ArchivedHistory<'a> {
         )))
     }
 
+    /// Reads the first part of the history and returns its first event.
+    pub async fn start_event(&self) -> Result<HistoryEvent> {
+        let first = self.part(0).await?.events.into_iter().next();
+        first.ok_or_else(|| missing_event(1))
+    }
+
     /// Reads the whole history and returns its last event.
     pub async fn close_event(&self) -> Result<HistoryEvent> {
         self.scan(|_, _| {}).await

@@ -21,6 +21,12 @@ pub(crate) fn task_queue_config(
     request: &UpdateTaskQueueConfigRequest,
     limits: Limits<'_>,
 ) -> Checked {
+    // An update without a limit removes the limit, so it already holds.
+    if let Some(update) = &request.update_queue_concurrency_limit
+        && update.concurrency_limit.is_some()
+    {
+        return super::unsupported("concurrency limits of task queues");
+    }
     let is_of_workflows = request.task_queue_type == TaskQueueType::Workflow as i32;
     let updates = [
         (

@@ -20,6 +20,13 @@ pub(crate) fn length(what: &str, id: &str, limits: Limits<'_>) -> Checked {
     storable(what, id)
 }
 
+/// Rejects an option of Temporal's API that would otherwise be accepted and have no effect.
+pub(crate) fn unsupported(feature: &str) -> Checked {
+    Err(status::unimplemented(format!(
+        "Meridian does not support {feature}."
+    )))
+}
+
 /// Refuses a name with a NUL character: PostgreSQL keeps none in text, so a row with it could never be written.
 /// All other characters, control characters among them, are fine in names.
 pub(crate) fn storable(what: &str, text: &str) -> Checked {

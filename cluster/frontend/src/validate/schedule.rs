@@ -35,6 +35,11 @@ fn schedule_notes(notes: &str, limits: Limits<'_>) -> Checked {
 
 /// Checks the notes and times of a patch.
 pub(crate) fn schedule_patch(patch: &SchedulePatch, limits: Limits<'_>) -> Checked {
+    if let Some(config) = &patch.time_skipping_config
+        && (config.enabled || config.fast_forward_config.is_some())
+    {
+        return super::unsupported("time skipping for schedules");
+    }
     if let Some(trigger) = &patch.trigger_immediately {
         well_formed::timestamp("Trigger scheduled_time", trigger.scheduled_time.as_ref())?;
     }

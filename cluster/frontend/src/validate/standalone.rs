@@ -67,6 +67,10 @@ pub(crate) fn standalone_start(
     standalone_enabled(limits)?;
     queue::not_internal(request.task_queue.as_ref())?;
     queue::task_queue(request.task_queue.as_mut(), limits)?;
+    super::nexus_context(
+        request.propagated_nexus_serialization_context.as_ref(),
+        limits,
+    )?;
     let kind = request.activity_type.as_ref().map_or("", |t| &t.name);
     for (what, id) in [
         ("activityId", request.activity_id.as_str()),

@@ -22,6 +22,9 @@ pub(crate) fn time_skipping(
     let Some(fast_forward) = &mut config.fast_forward_config else {
         return Ok(());
     };
+    if fast_forward.enable_fast_forward_propagation {
+        return super::unsupported("enable_fast_forward_propagation");
+    }
     time::cap_duration(fast_forward.duration.as_mut());
     if time::duration_from_proto(fast_forward.duration.as_ref()).is_zero() {
         return refuse("Time skipping config invalid: fast_forward duration must be positive");

@@ -71,6 +71,9 @@ fn checked(
 > {
     let limits = host.limits(call.namespace.name.as_str());
     validate::length("Identity", &poll.identity, limits)?;
+    if poll.session_options.is_some() {
+        validate::unsupported("worker sessions")?;
+    }
     validate::task_queue(poll.task_queue.as_mut(), limits)?;
     let version = validate::poller_version(
         poll.worker_version_capabilities.as_ref(),

@@ -145,7 +145,9 @@ impl Serve for PollActivityExecutionRequest {
         Ok(PollActivityExecutionResponse {
             run_id: told.run_id,
             outcome: told.outcome,
-            propagated_nexus_serialization_context: None,
+            propagated_nexus_serialization_context: told
+                .info
+                .and_then(|info| info.propagated_nexus_serialization_context),
         })
     }
 }

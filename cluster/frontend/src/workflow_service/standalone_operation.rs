@@ -8,6 +8,7 @@ use proto_messages::{
     nexus, standalone_operation,
     temporal::api::{
         enums::v1::NexusOperationWaitStage as Stage,
+        nexus::v1::PropagatedSerializationContext,
         workflowservice::v1::{
             describe_nexus_operation_execution_response::Outcome as Described,
             poll_nexus_operation_execution_response::Outcome as Polled, *,
@@ -123,7 +124,11 @@ impl Serve for PollNexusOperationExecutionRequest {
                 Described::Result(result) => Polled::Result(result),
                 Described::Failure(failure) => Polled::Failure(failure),
             }),
-            propagated_nexus_serialization_context: None,
+            propagated_nexus_serialization_context: Some(PropagatedSerializationContext {
+                endpoint: info.endpoint,
+                service: info.service,
+                operation: info.operation,
+            }),
         })
     }
 }

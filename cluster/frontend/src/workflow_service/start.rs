@@ -58,6 +58,13 @@ pub(crate) fn check(
         time_skipping: request.time_skipping_config.as_mut(),
     };
     validate::start(new, limits)?;
+    validate::nexus_context(
+        request.propagated_nexus_serialization_context.as_ref(),
+        limits,
+    )?;
+    if request.time_skipping_state_propagation.is_some() {
+        return validate::refuse("time_skipping_state_propagation can be set only by the server.");
+    }
     validate::failure(request.continued_failure.as_mut());
     validate::blob(request.continued_failure.as_ref(), limits)?;
     validate::blob(request.last_completion_result.as_ref(), limits)?;

@@ -55,6 +55,10 @@ pub(super) fn check(
     validate::length("UpdateName", &input.name, limits)?;
     validate::blob(input.args.as_ref(), limits)?;
     validate::blob(input.header.as_ref(), limits)?;
+    validate::nexus_context(
+        update.propagated_nexus_serialization_context.as_ref(),
+        limits,
+    )?;
     if !update.completion_callbacks.is_empty() {
         if !limits.is_on(&UPDATE_CALLBACKS) {
             return validate::refuse("attaching workflow callbacks is disabled for this namespace");

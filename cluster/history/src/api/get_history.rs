@@ -13,6 +13,7 @@ use proto_messages::{
     temporal::api::{
         enums::v1::HistoryEventFilterType,
         history::v1::{History, HistoryEvent},
+        nexus::v1::PropagatedSerializationContext,
         workflowservice::v1 as public,
     },
     temporal::server::api::errordetails::v1::CurrentBranchChangedFailure,
@@ -41,6 +42,7 @@ struct Extent {
     last_version: i64,
     is_open: bool,
     close_batch_first: EventId,
+    nexus_context: Option<Box<PropagatedSerializationContext>>,
 }
 
 /// Serves the call; `timeout` is the caller's.
@@ -115,7 +117,7 @@ impl Reader<'_> {
             events.extend(transient(self.shard, &extent.key, page.next).await?);
         }
         let goes_on = !is_read || (extent.is_open && self.wait_until.is_some());
-        Ok(response(events, goes_on.then_some(&token)))
+        Ok(response(extent, events, goes_on.then_some(&token)))
     }
 
     /// A reader that has read everything it knew of looks again, and waits when it said so.
@@ -148,7 +150,7 @@ impl Reader<'_> {
         if extent.is_open && self.wait_until.is_some() {
             let mut token = first_token(&extent);
             token.next_event_id = extent.next_event_id.get();
-            return Ok(response(Vec::new(), Some(&token)));
+            return Ok(response(extent, Vec::new(), Some(&token)));
         }
         let last = EventId::new(extent.next_event_id.get() - 1);
         let first = if extent.is_open {
@@ -157,7 +159,7 @@ impl Reader<'_> {
             extent.close_batch_first
         };
         let event = events::one(self.shard, &extent.key, &extent.branch, first, last).await?;
-        Ok(response(vec![event], None))
+        Ok(response(extent, vec![event], None))
     }
 
     /// Waits, if the caller does, until the run has got so far. Events are told after their commit only.
@@ -212,6 +214,7 @@ async fn extent(shard: &Shard, key: &RunKey) -> Result<Extent, Status> {
         last_version: ms.last_version().get(),
         is_open: ms.is_running(),
         close_batch_first: ms.execution_info.close_batch_first_event_id,
+        nexus_context: ms.start.nexus_context.clone(),
     };
     shard
         .read(key, look)
@@ -264,12 +267,14 @@ fn first_token(extent: &Extent) -> HistoryToken {
 }
 
 fn response(
+    extent: Extent,
     events: Vec<HistoryEvent>,
     token: Option<&HistoryToken>,
 ) -> public::GetWorkflowExecutionHistoryResponse {
     public::GetWorkflowExecutionHistoryResponse {
         history: Some(History { events }),
         next_page_token: token.map(token::history).unwrap_or_default(),
+        propagated_nexus_serialization_context: extent.nexus_context.map(|context| *context),
         ..Default::default()
     }
 }

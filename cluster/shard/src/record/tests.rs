@@ -155,6 +155,7 @@ fn start(v: &mut Values) -> StartInfo {
         clock: 0,
         base: None,
         previous_run_id: None,
+        nexus_context: None,
     }
 }
 

@@ -71,6 +71,12 @@ pub(super) fn check<'a>(
             ),
         ));
     }
+    if a.session_options
+        .is_some_and(|options| options.placement.is_some())
+    {
+        let text = format!("Meridian does not support worker sessions. {about}");
+        return Err(CommandError::new(BAD, text));
+    }
     cx.length(BAD, "ActivityId", &a.activity_id)?;
     cx.length(BAD, "ActivityType", activity_type)?;
     cx.task_queue(BAD, task_queue)?;

@@ -67,6 +67,7 @@ impl NextRun {
             priority: ms.start.priority.clone(),
             completion_callbacks,
             time_skipping_config,
+            propagated_nexus_serialization_context: ms.start.nexus_context.as_deref().cloned(),
             ..Default::default()
         };
         let start = Start {

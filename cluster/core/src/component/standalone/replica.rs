@@ -141,6 +141,7 @@ impl MutableState {
             input: self.start.input.clone(),
             header: self.start.header.clone(),
             user_metadata: self.start.user_metadata.clone(),
+            nexus_context: self.start.nexus_context.as_deref().cloned(),
         };
         let heartbeat = wire::ActivityHeartbeatNode {
             details: last.heartbeat_details.clone(),

@@ -161,6 +161,7 @@ impl ToldActivity {
             input: self.request.input.clone(),
             header: self.request.header.clone(),
             user_metadata: self.request.user_metadata.clone(),
+            propagated_nexus_serialization_context: self.request.nexus_context.clone(),
             search_attributes: Some(search_attributes),
             links: self.links.clone(),
             ..Default::default()

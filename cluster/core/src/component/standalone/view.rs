@@ -161,6 +161,7 @@ impl MutableState {
             user_metadata: start.user_metadata.clone(),
             canceled_reason: own.cancel.clone().unwrap_or_default().reason,
             links: own.links.clone(),
+            propagated_nexus_serialization_context: start.nexus_context.as_deref().cloned(),
             ..Default::default()
         }
     }

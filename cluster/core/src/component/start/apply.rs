@@ -102,6 +102,10 @@ impl MutableState {
             last_completion_result: a.last_completion_result.clone(),
             user_metadata: event.user_metadata.clone(),
             priority: a.priority.clone(),
+            nexus_context: a
+                .propagated_nexus_serialization_context
+                .clone()
+                .map(Box::new),
             carried: goes_on.then(|| Carried {
                 memo: a.memo.clone(),
                 search_attributes: a.search_attributes.clone(),

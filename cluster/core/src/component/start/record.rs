@@ -40,6 +40,7 @@ pub(crate) fn encode(s: &StartInfo) -> Vec<u8> {
         last_completion_result: s.last_completion_result.clone(),
         user_metadata: s.user_metadata.clone(),
         priority: s.priority.clone(),
+        nexus_context: s.nexus_context.as_deref().cloned(),
         carried: s.carried.as_ref().map(|c| stored::Carried {
             memo: c.memo.clone(),
             search_attributes: c.search_attributes.clone(),
@@ -83,6 +84,7 @@ pub(crate) fn decode(data: &[u8]) -> Result<StartInfo, RecordError> {
         last_completion_result: s.last_completion_result,
         user_metadata: s.user_metadata,
         priority: s.priority,
+        nexus_context: s.nexus_context.map(Box::new),
         carried: s.carried.map(|c| Carried {
             memo: c.memo,
             search_attributes: c.search_attributes,

@@ -48,6 +48,7 @@ pub(super) fn replicate(ms: &MutableState, to: &mut wire::WorkflowMutableState) 
     info.attempt = start.attempt;
     info.cron_schedule = start.cron_schedule.clone();
     info.priority = start.priority.clone();
+    info.propagated_nexus_serialization_context = start.nexus_context.as_deref().cloned();
     info.base_execution_info = start.base.as_ref().map(BaseRun::to_replica);
     if let Some(parent) = &start.parent {
         info.parent_namespace_id = parent.key.namespace_id.to_string();

@@ -271,6 +271,7 @@ fn started(
         eager_execution_accepted: eager,
         time_skipping_config: request.time_skipping_config,
         time_skipping_state_propagation: start.time_skipping,
+        propagated_nexus_serialization_context: request.propagated_nexus_serialization_context,
         ..Default::default()
     };
     attributes.prev_auto_reset_points =

@@ -9,6 +9,7 @@ use proto_messages::temporal::api::{
         WorkflowType,
     },
     failure::v1::Failure,
+    nexus::v1::PropagatedSerializationContext,
     sdk::v1::UserMetadata,
 };
 
@@ -67,6 +68,9 @@ pub struct StartInfo {
     pub user_metadata: Option<UserMetadata>,
     /// Priority.
     pub priority: Option<Priority>,
+    /// The Nexus operation that started the first run of the chain. SDKs choose the codec of the
+    /// input and the result by it.
+    pub nexus_context: Option<Box<PropagatedSerializationContext>>,
     /// Task id of the first event: where the start stands among the writes of the cluster that made it.
     /// 0 when that cluster does not tell.
     pub clock: i64,

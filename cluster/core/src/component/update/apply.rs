@@ -3,7 +3,7 @@
 use proto_ids::EventId;
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
-use super::{UpdateInfo, callbacks_in, record::item_key};
+use super::{Request, UpdateInfo, callbacks_in, record::item_key};
 use crate::{
     MutableState,
     apply::{Placing, Scope},
@@ -20,14 +20,20 @@ pub(super) fn apply(
     use Attributes as A;
     let id = EventId::new(event.event_id);
     match attributes {
-        A::WorkflowExecutionUpdateAdmittedEventAttributes(_) => {
+        A::WorkflowExecutionUpdateAdmittedEventAttributes(a) => {
             let update_id = admitted_id(event);
-            ms.change_update(update_id, scope, |u| u.admitted_event_id = id);
+            ms.change_update(update_id, scope, |u| {
+                u.admitted_event_id = id;
+                keep_nexus_context(u, a.request.as_ref());
+            });
         }
         A::WorkflowExecutionUpdateAcceptedEventAttributes(a) => {
             let update_id = a.protocol_instance_id.as_str();
             ms.updates_in_flight.remove(update_id);
-            ms.change_update(update_id, scope, |u| u.accepted_event_id = id);
+            ms.change_update(update_id, scope, |u| {
+                u.accepted_event_id = id;
+                keep_nexus_context(u, a.accepted_request.as_ref());
+            });
         }
         A::WorkflowExecutionUpdateCompletedEventAttributes(a) => {
             let update_id = a.meta.as_ref().map_or("", |m| &m.update_id);
@@ -47,6 +53,14 @@ pub(super) fn apply(
     }
     ms.call_updates_back(event, scope);
     Ok(())
+}
+
+/// An acceptance that follows an admission event has no request, and leaves the context unchanged.
+fn keep_nexus_context(update: &mut UpdateInfo, request: Option<&Request>) {
+    if let Some(request) = request {
+        let context = request.propagated_nexus_serialization_context.clone();
+        update.nexus_context = context.map(Box::new);
+    }
 }
 
 /// An update that was admitted while a workflow task was in flight learns the id of its event.

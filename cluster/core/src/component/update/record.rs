@@ -20,6 +20,7 @@ fn encode(s: &UpdateInfo) -> Vec<u8> {
         completed_event_id: s.completed_event_id.get(),
         completed_batch_first_event_id: s.completed_batch_first_event_id.get(),
         last_transition: s.last_transition,
+        nexus_context: s.nexus_context.as_deref().cloned(),
     };
     stored.encode_to_vec()
 }
@@ -33,6 +34,7 @@ fn decode(data: &[u8]) -> Result<UpdateInfo, RecordError> {
         completed_event_id: EventId::new(s.completed_event_id),
         completed_batch_first_event_id: EventId::new(s.completed_batch_first_event_id),
         last_transition: s.last_transition,
+        nexus_context: s.nexus_context.map(Box::new),
         ..UpdateInfo::default()
     })
 }

@@ -13,6 +13,7 @@ pub(super) fn replicate(ms: &MutableState, to: &mut wire::WorkflowMutableState) 
         let info = wire::UpdateInfo {
             value: Some(value(update)),
             last_update_versioned_transition: ms.transitions.versioned(update.last_transition),
+            nexus_serialization_context: update.nexus_context.as_deref().cloned(),
         };
         (id.clone(), info)
     });

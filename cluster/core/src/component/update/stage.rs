@@ -1,6 +1,7 @@
 //! How far an update has come, for those who wait for it.
 
 use proto_ids::{EventId, RunId};
+use proto_messages::temporal::api::nexus::v1::PropagatedSerializationContext;
 
 use super::UpdateInfo;
 use crate::MutableState;
@@ -37,6 +38,17 @@ impl MutableState {
             // One that waits in the buffer has no event id yet.
             && update.admitted_event_id > EventId::default()
             && update.admitted_event_id < self.execution_info.last_completed_started_event_id
+    }
+
+    /// Returns the Nexus serialization context of the request that admitted an update.
+    pub fn update_nexus_context(&self, update_id: &str) -> Option<&PropagatedSerializationContext> {
+        match self.updates_in_flight.find(update_id) {
+            Some(update) => update
+                .request
+                .propagated_nexus_serialization_context
+                .as_ref(),
+            None => self.updates.get(update_id)?.nexus_context.as_deref(),
+        }
     }
 
     /// How far an update has come.

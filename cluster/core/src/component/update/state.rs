@@ -1,6 +1,7 @@
 //! The state of an update that history tells of.
 
 use proto_ids::EventId;
+use proto_messages::temporal::api::nexus::v1::PropagatedSerializationContext;
 
 use crate::component::items::items;
 
@@ -19,6 +20,8 @@ pub struct UpdateInfo {
     pub completed_batch_first_event_id: EventId,
     /// The number of the transition that last changed it; 0 when it has none.
     pub last_transition: i64,
+    /// The Nexus operation that sent it. SDKs choose the codec of its outcome by it.
+    pub nexus_context: Option<Box<PropagatedSerializationContext>>,
 }
 
 impl UpdateInfo {

@@ -90,7 +90,17 @@ pub async fn update_with_start(
         is_new |= placed.started.is_new;
         placed.started.is_new = is_new;
         let (run, waiter) = (&placed.run, &mut placed.waiter);
-        let waited = wait(engine, &shard, run, call.update_id(), stage, waiter).await;
+        let context = update.propagated_nexus_serialization_context.clone();
+        let waited = wait(
+            engine,
+            &shard,
+            run,
+            call.update_id(),
+            stage,
+            waiter,
+            context,
+        )
+        .await;
         let failed = match waited {
             Ok(Waited::Reached(reached)) => {
                 expected.record(&key, update_id, attempt, reached.stage);

@@ -51,7 +51,18 @@ pub async fn update(
     for _ in 0..ATTEMPTS {
         let (run, mut waiter) =
             admit(engine, &shard, &key, &first_run_id, &update, attempt).await?;
-        match wait(engine, &shard, &run, update_id, wanted, &mut waiter).await? {
+        let context = update.propagated_nexus_serialization_context.clone();
+        match wait(
+            engine,
+            &shard,
+            &run,
+            update_id,
+            wanted,
+            &mut waiter,
+            context,
+        )
+        .await?
+        {
             Waited::Reached(reached) => {
                 if reached.stage == Stage::Accepted && !update.completion_callbacks.is_empty() {
                     // If its memory was lost meanwhile, the worker's copy was accepted, which brings no callbacks.
@@ -129,7 +140,7 @@ pub fn answer(
         outcome: reached.outcome,
         stage: reached.stage.into(),
         link: variant.map(|v| Link { variant: Some(v) }),
-        propagated_nexus_serialization_context: None,
+        propagated_nexus_serialization_context: reached.nexus_context,
     }
 }
 

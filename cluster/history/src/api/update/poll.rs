@@ -34,7 +34,7 @@ pub async fn poll(
         .unwrap_or_default()
         .lifecycle_stage();
     let mut waiter = engine.message_waiters.wait(&key, &update_id);
-    match wait(engine, &shard, &key, &update_id, wanted, &mut waiter).await? {
+    match wait(engine, &shard, &key, &update_id, wanted, &mut waiter, None).await? {
         Waited::Reached(reached) => Ok(PollWorkflowExecutionUpdateResponse {
             outcome: reached.outcome,
             stage: reached.stage.into(),
@@ -42,7 +42,7 @@ pub async fn poll(
                 workflow_execution: Some(execution(&key)),
                 update_id,
             }),
-            propagated_nexus_serialization_context: None,
+            propagated_nexus_serialization_context: reached.nexus_context,
         }),
         Waited::Unknown | Waited::Closed(_) => Err(status::not_found(format!(
             "update \"{update_id}\" not found"

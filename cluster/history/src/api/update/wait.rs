@@ -9,6 +9,7 @@ use proto_messages::temporal::api::{
     enums::v1::UpdateWorkflowExecutionLifecycleStage as Stage,
     failure::v1::{ApplicationFailureInfo, Failure, failure::FailureInfo},
     history::v1::history_event::Attributes,
+    nexus::v1::PropagatedSerializationContext,
     update::v1::{Outcome, outcome::Value},
 };
 use tokio::time::Instant;
@@ -28,6 +29,7 @@ const RECHECK: Duration = Duration::from_secs(1);
 pub struct Reached {
     pub stage: Stage,
     pub outcome: Option<Outcome>,
+    pub nexus_context: Option<PropagatedSerializationContext>,
 }
 
 /// How a wait ended.
@@ -40,22 +42,29 @@ pub enum Waited {
 }
 
 impl Reached {
-    fn at(stage: Stage) -> Waited {
+    fn at(stage: Stage, nexus_context: Option<PropagatedSerializationContext>) -> Waited {
         Waited::Reached(Box::new(Self {
             stage,
             outcome: None,
+            nexus_context,
         }))
     }
 
-    fn ended(value: Option<Value>) -> Waited {
+    fn failed(failure: Failure, nexus_context: Option<PropagatedSerializationContext>) -> Waited {
         Waited::Reached(Box::new(Self {
             stage: Stage::Completed,
-            outcome: Some(Outcome { value }),
+            outcome: Some(Outcome {
+                value: Some(Value::Failure(failure)),
+            }),
+            nexus_context,
         }))
     }
 }
 
 /// Waits until the update has reached `wanted`, or returns how far it is when the long poll is over.
+///
+/// `nexus_context` is the caller's own. It applies only if the worker has already rejected the
+/// update, because the run keeps nothing of a rejected update.
 pub async fn wait(
     engine: &Engine,
     shard: &Shard,
@@ -63,6 +72,7 @@ pub async fn wait(
     update_id: &str,
     wanted: Stage,
     waiter: &mut MessageWaiter,
+    mut nexus_context: Option<PropagatedSerializationContext>,
 ) -> Result<Waited, Status> {
     let until = Instant::now() + engine.deps.settings.get(&settings::LONG_POLL);
     // Watched before looking, so that no change between the look and the wait is missed.
@@ -73,10 +83,15 @@ pub async fn wait(
             (
                 ms.update_stage(update_id),
                 ms.versions.current().branch.clone(),
+                ms.update_nexus_context(update_id).cloned(),
             )
         };
         let looked = shard.read(key, look).await;
-        let (stage, branch) = looked.map_err(|e| error::status(e.into(), key))?;
+        let (stage, branch, admitted_context) = looked.map_err(|e| error::status(e.into(), key))?;
+        if stage != UpdateStage::Unknown {
+            // The worker encodes the outcome for the first request, which may be another caller's.
+            nexus_context = admitted_context;
+        }
         let reached = match stage {
             UpdateStage::Completed {
                 event_id,
@@ -86,25 +101,28 @@ pub async fn wait(
                 return Ok(Waited::Reached(Box::new(Reached {
                     stage: Stage::Completed,
                     outcome,
+                    nexus_context,
                 })));
             }
             UpdateStage::Abandoned => {
-                return Ok(Reached::ended(Some(Value::Failure(abandoned()))));
+                return Ok(Reached::failed(abandoned(), nexus_context));
             }
             UpdateStage::Closed { new_run_id } => return Ok(Waited::Closed(new_run_id)),
             UpdateStage::Unknown => {
-                return waiter.answer().map_or(Ok(Waited::Unknown), answered);
+                return waiter
+                    .answer()
+                    .map_or(Ok(Waited::Unknown), |end| answered(end, nexus_context));
             }
             UpdateStage::Accepted => Stage::Accepted,
             UpdateStage::Admitted => Stage::Admitted,
         };
         if reached >= wanted || Instant::now() >= until {
-            return Ok(Reached::at(reached));
+            return Ok(Reached::at(reached, nexus_context));
         }
         check_namespace(engine, key).await?;
         tokio::select! {
             biased;
-            end = waiter.answered() => return answered(end),
+            end = waiter.answered() => return answered(end, nexus_context),
             changed = progress.changed() => if changed.is_err() {
                 return Err(status::unavailable("workflow update was aborted"));
             },
@@ -114,9 +132,12 @@ pub async fn wait(
 }
 
 /// The result for the caller of a worker's answer that is no event.
-fn answered(end: MessageEnd) -> Result<Waited, Status> {
+fn answered(
+    end: MessageEnd,
+    nexus_context: Option<PropagatedSerializationContext>,
+) -> Result<Waited, Status> {
     match end {
-        MessageEnd::Rejected(failure) => Ok(Reached::ended(Some(Value::Failure(*failure)))),
+        MessageEnd::Rejected(failure) => Ok(Reached::failed(*failure, nexus_context)),
         MessageEnd::WorkflowTaskFailed => Err(status::workflow_not_ready(
             "Unable to perform workflow execution update due to unexpected workflow task failure.",
         )),
