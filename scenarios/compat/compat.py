@@ -34,7 +34,7 @@ async def record(address: str, only: str) -> dict:
     from cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
-    from cases import field_reports, releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
+    from cases import field_reports, newer_api, releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()

@@ -65,6 +65,8 @@ async def description(client: Client, run: Run) -> dict:
         described.ClearField("pending_workflow_task")
         described.ClearField("pending_activities")
         described.ClearField("pending_nexus_operations")
+    # Temporal before 1.33 has it only in the start event, which is compared.
+    described.workflow_extended_info.ClearField("propagated_nexus_serialization_context")
     for activity in described.pending_activities:
         # Its name says it all; see ../compat/intended.toml.
         activity.activity_options.task_queue.ClearField("kind")
