@@ -173,6 +173,7 @@ impl Applier {
             }
             return Ok(skipped("the run was deleted after a failover"));
         }
+        self.0.dropped_fields.report_task(key, task).await?;
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
             namespace = %at.namespace.name, workflow_id = %incoming.key.workflow_id,
             run_id = %incoming.key.run_id);

@@ -19,7 +19,8 @@ use proto_ids::{NamespaceName, RunKey, ShardId, Timestamp};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use replication_peer::{
-    dlq::ReplicationDlq, ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies,
+    dlq::ReplicationDlq, dropped_fields::DroppedFields, ledger::LedgerStore, remotes::Remotes,
+    replaced::ReplacedCopies,
 };
 use tonic::Status;
 
@@ -69,6 +70,8 @@ pub struct HostDeps {
     pub replaced: ReplacedCopies,
     /// Receives the dispositions of late writes.
     pub ledger: LedgerStore,
+    /// Reports the unknown fields of received events.
+    pub dropped_fields: DroppedFields,
     /// Keeps the tasks of namespaces whose replication is paused.
     pub held: HeldTasks,
     /// The time.

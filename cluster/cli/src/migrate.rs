@@ -193,6 +193,7 @@ async fn prepare(
             OnMissing::Count
         };
         result.inventory = inventory::check(job, action).await?;
+        inspect::dropped_fields(job).await;
     }
     if job.is_blocked() {
         result.outcome = MigrationOutcome::Blocked;

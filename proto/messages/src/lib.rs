@@ -18,6 +18,7 @@ pub mod nexus;
 pub mod schedule;
 pub mod standalone;
 pub mod standalone_operation;
+pub mod temporal_release;
 pub mod time;
 mod token;
 

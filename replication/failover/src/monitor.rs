@@ -63,6 +63,8 @@ pub struct Monitor {
 pub(crate) struct Reached {
     /// `None` for a Temporal cluster.
     pub release: Option<Release>,
+    /// The release of a Temporal cluster.
+    pub temporal_version: Option<String>,
     pub database_id: String,
     pub shard_count: i32,
     pub round_trip: Duration,
@@ -228,6 +230,7 @@ impl Monitor {
         let clusters = self.remotes.clusters();
         if *cluster == clusters.current_name() {
             return Ok(Reached {
+                temporal_version: None,
                 release: Some(Release {
                     format_level: clusters.format_level(),
                     ..Release::clone(&self.release)
@@ -242,6 +245,7 @@ impl Monitor {
         let release = release::announced(&response);
         self.peer(cluster).release.lock().clone_from(&release);
         Ok(Reached {
+            temporal_version: release.is_none().then_some(response.server_version),
             release,
             database_id: response.cluster_id,
             shard_count: response.history_shard_count,

@@ -6,6 +6,7 @@
 
 pub(crate) mod checks;
 pub(crate) mod durability;
+mod event_fields;
 pub(crate) mod evidence;
 pub(crate) mod facts;
 pub(crate) mod finding;

@@ -10,6 +10,7 @@
 //! - [`digest`]: digests of histories, for comparing two clusters.
 //! - [`comparison`]: compares runs with another cluster's copies.
 //! - [`dlq`]: the dead-letter queues of replication tasks.
+//! - [`dropped_fields`]: reports the fields of received events that this release does not know.
 //! - [`replaced`]: the copies of runs that repairs replaced.
 //! - [`ledger`]: what became of the writes that forced failovers left behind.
 
@@ -19,6 +20,7 @@ pub mod comparison;
 pub mod contact;
 pub mod digest;
 pub mod dlq;
+pub mod dropped_fields;
 pub mod last_task;
 pub mod ledger;
 pub mod releases;

@@ -137,10 +137,15 @@ impl Applier {
             with_checkpoints: true,
         };
         let mut admin = self.deps().remotes.admin(source)?;
-        Ok(admin
+        let page = admin
             .get_workflow_execution_raw_history_v2(request(wanted))
             .await?
-            .into_inner())
+            .into_inner();
+        self.deps()
+            .dropped_fields
+            .report(key, &page.history_batches)
+            .await?;
+        Ok(page)
     }
 }
 

@@ -10,7 +10,9 @@ use namespaces::rules::same_cluster;
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{ClusterName, EventId, FailoverVersion, FormatLevel, RunKey};
 use replication_ndc::Missing;
-use replication_peer::{ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies};
+use replication_peer::{
+    dropped_fields::DroppedFields, ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies,
+};
 use tonic::{Code, Status};
 
 use super::repair::RepairLimiter;
@@ -37,6 +39,8 @@ pub struct ApplyDeps {
     pub replaced: ReplacedCopies,
     /// Receives the dispositions of late writes.
     pub ledger: LedgerStore,
+    /// Reports the unknown fields of received events.
+    pub dropped_fields: DroppedFields,
     /// Limits and counts repairs.
     pub repairs: Arc<RepairLimiter>,
 }

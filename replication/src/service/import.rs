@@ -46,6 +46,8 @@ impl ReplicationHost {
             )));
         }
         let shard = self.shard_of(&key).await?;
+        let dropped_fields = &self.applier.deps().dropped_fields;
+        dropped_fields.report(&key, &all.history_batches).await?;
         self.applier
             .import(shard, namespace, key, items, batches)
             .await?;

@@ -243,9 +243,12 @@ impl ReplicationHost {
     /// Delivers events of another cluster's losing branch to the current run.
     pub(super) async fn reapply_events(&self, request: ReapplyEventsRequest) -> Result<(), Status> {
         let lost = run_key(&request.namespace_id, request.workflow_execution.as_ref())?;
-        let events = wire::events_from_blob(&request.events.unwrap_or_default())
-            .map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let batch = request.events.unwrap_or_default();
+        let events =
+            wire::events_from_blob(&batch).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let shard = self.shard_of(&lost).await?;
+        let dropped_fields = &self.applier.deps().dropped_fields;
+        dropped_fields.report(&lost, &[batch]).await?;
         self.applier.deliver_here(&shard, &lost, &events).await
     }
 

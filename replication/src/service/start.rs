@@ -54,6 +54,7 @@ impl ReplicationHost {
             audit: deps.audit.clone(),
             replaced: deps.replaced.clone(),
             ledger: deps.ledger.clone(),
+            dropped_fields: deps.dropped_fields.clone(),
             repairs: Arc::new(RepairLimiter::new(&deps.metrics)),
         });
         let senders = Senders::new(

@@ -11,6 +11,7 @@ mod forms;
 mod laws;
 mod listing;
 mod losing_side;
+mod newer_fields;
 mod pulling;
 mod reapply_task;
 mod reapplying;

@@ -61,7 +61,8 @@ use replication::{
 };
 use replication_failover::{Extension, ExtensionDeps, LocalCluster, Monitor, OperationLog};
 use replication_peer::{
-    dlq::ReplicationDlq, ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies,
+    dlq::ReplicationDlq, dropped_fields::DroppedFields, ledger::LedgerStore, remotes::Remotes,
+    replaced::ReplacedCopies,
 };
 use replication_verify::{
     completeness::Check,
@@ -245,6 +246,11 @@ async fn cluster(
     let dlq = ReplicationDlq::new(store.queue.clone(), name.clone());
     let replaced = ReplacedCopies::new(store.record.clone());
     let deps = HostDeps {
+        dropped_fields: DroppedFields::new(
+            store.record.clone(),
+            env.clock.clone(),
+            &Metrics::new(),
+        ),
         replaced: replaced.clone(),
         ledger: LedgerStore::new(store.record.clone()),
         held: HeldTasks::new(store.record.clone(), clusters.clone(), env.clock.clone()),

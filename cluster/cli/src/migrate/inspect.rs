@@ -1,5 +1,6 @@
 //! Finds the missing settings and whatever cannot move. It only reads.
 
+use proto_failover::meridian::failover::v1::GetClusterFactsRequest;
 use proto_messages::temporal::api::{
     enums::v1::ArchivalState,
     workflow::v1::WorkflowExecutionInfo,
@@ -8,14 +9,16 @@ use proto_messages::temporal::api::{
         ListWorkflowExecutionsRequest,
     },
 };
+use proto_messages::temporal_release;
 use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterResponse;
+use tonic::Code;
 
 use super::{
     definitions, deployments, handover,
     job::Job,
     report::{MigrationFinding, MigrationReport, NamespaceContents},
     schedules,
-    site::Site,
+    site::{CALL_TIMEOUT, Site},
 };
 use crate::clusters;
 
@@ -49,15 +52,15 @@ pub(super) async fn clusters(
         report.missing_settings = Some(settings(temporal, meridian));
     }
     let version = &temporal.info.server_version;
-    let mut numbers = version.split('.').map(|n| n.parse::<u32>().ok());
-    let warning = match (numbers.next().flatten(), numbers.next().flatten()) {
-        (Some(1), Some(..31)) => Some("is older than 1.31, the oldest tested release"),
-        (Some(1), Some(31)) => Some(
+    let warning = match temporal_release::parse(version) {
+        Some((1, ..31)) => Some("is older than 1.31, the oldest tested release"),
+        Some((1, 31)) => Some(
             "replicates deletions only with the dynamic setting history.enableDeleteWorkflowExecutionReplication",
         ),
         _ => None,
     };
     let warning = warning.map(|text| format!("Temporal {version} {text}"));
+    let warning = warning.or_else(|| temporal_release::warning_if_newer(version));
     let findings = &mut report.findings;
     findings.extend(warning.map(MigrationFinding::warning));
     findings.extend(blockers.into_iter().map(MigrationFinding::blocker));
@@ -166,6 +169,37 @@ pub(super) async fn namespace(job: &Job<'_>, active: &Site) -> anyhow::Result<Na
         job.note(MigrationFinding::blocker(reason));
     }
     Ok(contents)
+}
+
+/// Warns if Meridian has received events of the namespace with fields that it cannot store.
+pub(super) async fn dropped_fields(job: &Job<'_>) {
+    let request = GetClusterFactsRequest {
+        namespace: job.namespace.clone(),
+        is_target: true,
+        ..Default::default()
+    };
+    let server = &job.meridian.server;
+    let mut client = server.failover();
+    match server
+        .within(CALL_TIMEOUT, client.get_cluster_facts(request))
+        .await
+    {
+        Ok(facts) => {
+            let checks = facts.into_inner().checks;
+            if let Some(check) = checks.iter().find(|check| check.name == "event-fields") {
+                job.warn(format!(
+                    "{}: {}. {}",
+                    check.name, check.detail, check.remedy
+                ));
+            }
+        }
+        // Meridian does not have the namespace before the first copy.
+        Err(status) if status.code() == Code::NotFound => {}
+        Err(status) => job.warn(format!(
+            "cannot check for dropped event fields: {}",
+            status.message()
+        )),
+    }
 }
 
 /// What a handover would leave behind.

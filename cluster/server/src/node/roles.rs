@@ -49,7 +49,10 @@ use replication::{
     sender::HeldTasks,
     service::{HostDeps, ReplicationHost},
 };
-use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::ReplacedCopies};
+use replication_peer::{
+    dlq::ReplicationDlq, dropped_fields::DroppedFields, ledger::LedgerStore,
+    replaced::ReplacedCopies,
+};
 use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
@@ -221,6 +224,11 @@ fn history(
     let host_admin = host_admin(context, &shards, membership);
     let jobs = context.jobs(membership, Role::History, &tasks);
     let deps = HostDeps {
+        dropped_fields: DroppedFields::new(
+            context.store.record.clone(),
+            context.env.clock.clone(),
+            &context.metrics,
+        ),
         replaced: ReplacedCopies::new(context.store.record.clone()),
         ledger: LedgerStore::new(context.store.record.clone()),
         held: HeldTasks::new(

@@ -22,12 +22,13 @@ use proto_messages::{
 use proto_replication::meridian::replication::v1::{
     DeadLetterStatus, GetShardReplicationStatusRequest, ShardStatus,
 };
-use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
+use replication_peer::{dlq::NAMESPACE_DEAD_LETTERS, dropped_fields};
 use schema_store::StoreError;
 use tokio::time::{Instant, sleep};
 
 use super::{
     durability::Standby,
+    event_fields,
     evidence::TARGET_DATABASE,
     finding::Finding,
     names::{REPLICATION_DLQ, REVERSE_STREAMS, TASK_DLQ, WORKERS},
@@ -73,13 +74,14 @@ pub(crate) async fn collect(
     age_max: Duration,
 ) -> Vec<ClusterFacts> {
     let (probe, clusters) = (&deps.probe, &deps.cluster().clusters);
-    let (serving, queues, replication, tasks, watermarks, streams, checks) = tokio::join!(
+    let (serving, queues, replication, tasks, watermarks, streams, dropped, checks) = tokio::join!(
         probe.confirmed_report(),
         patiently(probe, deps.polled_queues.all()),
         patiently(probe, replication_dead_letters(deps)),
         patiently(probe, task_dead_letters(deps)),
         patiently(probe, watermarks(deps, subjects)),
         patiently(probe, reverse_streams(deps, subjects)),
+        patiently(probe, dropped_fields::list(&*deps.records)),
         target_checks(deps, subjects, age_max),
     );
     let mut common = ClusterFacts {
@@ -129,7 +131,10 @@ pub(crate) async fn collect(
                 rules_out_rollback: stored
                     .is_some_and(|stored| watermark::rules_out_rollback(stored, &deps.membership)),
             };
-            checks.extend(standby.check().filter(|_| *is_target));
+            if *is_target {
+                checks.extend(standby.check());
+                checks.extend(event_fields::check(dropped.as_ref(), namespace, deps.now()));
+            }
             let stored = stored.filter(|_| *is_target && has_no_gap);
             let pullers: &[ClusterName] = if *is_target { &namespace.clusters } else { &[] };
             ClusterFacts {

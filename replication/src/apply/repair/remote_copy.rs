@@ -17,6 +17,7 @@ use proto_replication::temporal::server::api::adminservice::v1::{
 use replication_ndc::{branch, divergence::BranchCopy};
 use replication_peer::{
     dlq::CATEGORY,
+    dropped_fields::DroppedFields,
     remotes::{Remotes, request},
     wire::{self, Checkpoint},
 };
@@ -47,6 +48,7 @@ pub(super) struct RemoteCopy {
 #[derive(Clone, Copy)]
 pub(super) struct RemoteRun<'a> {
     pub(super) remotes: &'a Remotes,
+    pub(super) dropped_fields: &'a DroppedFields,
     pub(super) cluster: &'a ClusterName,
     pub(super) key: &'a RunKey,
 }
@@ -178,6 +180,9 @@ impl RemoteRun<'_> {
     ) -> Result<Option<Vec<EventBatch>>, Status> {
         let (mut batches, mut next, mut bytes) = (Vec::new(), EventId::new(1), 0);
         loop {
+            self.dropped_fields
+                .report(self.key, &page.history_batches)
+                .await?;
             for blob in &page.history_batches {
                 let batch = wire::batch_from_blob(blob).map_err(|error| self.damaged(error))?;
                 let version_of = |id| branch::version_of(items, id) == Some(batch.version());

@@ -61,6 +61,7 @@ impl Applier {
     ) -> RemoteRun<'a> {
         RemoteRun {
             remotes: &self.deps().remotes,
+            dropped_fields: &self.deps().dropped_fields,
             cluster,
             key,
         }

@@ -140,6 +140,17 @@ pub(super) fn clock_skew(evidence: &Evidence) -> Result<Finding, Finding> {
 }
 
 pub(super) fn versions(evidence: &Evidence) -> Result<Finding, Finding> {
+    for side in [&evidence.source, &evidence.target] {
+        if let Ok(probe) = &side.probe
+            && let Some(version) = &probe.temporal_version
+            && let Some(warning) = proto_messages::temporal_release::warning_if_newer(version)
+        {
+            return Ok(Finding::fail(
+                format!("in {}, {warning}", side.name),
+                "Upgrade Meridian, or rehearse the move with a test namespace",
+            ));
+        }
+    }
     let release = |side: &Side| match &side.probe {
         Ok(probe) => Ok(probe
             .release

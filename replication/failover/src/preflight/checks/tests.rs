@@ -30,6 +30,7 @@ fn healthy() -> Evidence {
     let side = |name: &str| Side {
         name: name.into(),
         probe: Ok(Reached {
+            temporal_version: None,
             database_id: name.into(),
             release: Some(Release::unannounced(FormatLevel::V2)),
             shard_count: 4,
@@ -334,6 +335,28 @@ fn workers_follow_a_gateway_only_if_it_reaches_the_target() {
         assert_eq!(
             report(&evidence, false).readiness.unwrap().state(),
             expected
+        );
+    }
+}
+
+#[test]
+fn a_temporal_release_that_is_newer_than_the_tested_one_is_named() {
+    for (version, is_newer) in [
+        ("1.9.0", false),
+        ("1.32.4", false),
+        ("1.100.0", true),
+        ("2.0.0", true),
+    ] {
+        let mut evidence = healthy();
+        let probe = evidence.source.probe.as_mut().unwrap();
+        probe.release = None;
+        probe.temporal_version = Some(version.to_owned());
+        let checks = report(&evidence, false).checks;
+        let check = checks.iter().find(|c| c.name == "versions").unwrap();
+        assert_eq!(
+            check.detail.contains("newest tested"),
+            is_newer,
+            "{version}"
         );
     }
 }
