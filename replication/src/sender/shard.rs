@@ -9,6 +9,7 @@ use proto_ids::{
     ClusterName, FormatLevel, ShardId, TaskId,
     mutant::{self, Mutant},
 };
+use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 use replication_peer::{replaced::ReplacedCopies, wire::ErasedEvents};
 
@@ -205,6 +206,17 @@ impl ShardSource {
     }
 }
 
+/// Adapts a deletion for a Temporal cluster. The row has the version under which the run was
+/// deleted, but Temporal 1.33 expects that of the run's last write, and skips the task if they
+/// differ. Its standbys apply a deletion without a version, as those of earlier releases do.
+fn clear_deletion_version(task: &mut ReplicationTask) {
+    if task.task_type() == ReplicationTaskType::DeleteExecutionTask
+        && let Some(raw) = &mut task.raw_task_info
+    {
+        raw.version = 0;
+    }
+}
+
 /// Whether the task only reports [`ErasedEvents`].
 fn is_report(task: &ReplicationTask) -> bool {
     task.task_type == ErasedEvents::REPORT_TYPE as i32
@@ -264,6 +276,11 @@ impl TaskSource for ShardSource {
         let mut message = self.message(row, cluster).await?;
         if latest::is_superseded(row, message.as_ref()) && self.is_confirmed_by(row, cluster) {
             message = Box::pin(latest::message(&self.shard, row)).await?;
+        }
+        if self.is_for_temporal
+            && let Some(task) = &mut message
+        {
+            clear_deletion_version(task);
         }
         Ok(message.filter(|task| !is_report(task) || self.keeps_unwritten_requests(cluster)))
     }

@@ -169,3 +169,22 @@ async fn the_active_cluster_repeats_the_deletion_of_a_run_that_a_comparison_show
         assert_eq!(has_deletion, is_repeated);
     }
 }
+
+#[tokio::test]
+async fn a_deletion_has_a_version_only_for_a_meridian_peer() {
+    for (is_meridian, version) in [(true, 1), (false, 0)] {
+        let world = World::new(1, 1).await;
+        world.west.start("wf", RUN).await;
+        let shard = world.west.shard("wf").await;
+        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+        shard.repeat_deletions(None).await.unwrap();
+
+        let mut tasks = Stream::all_as(&world.west, &world.east, is_meridian).await;
+        let deletion = tasks.pop().unwrap();
+        assert_eq!(
+            deletion.task_type(),
+            ReplicationTaskType::DeleteExecutionTask
+        );
+        assert_eq!(deletion.raw_task_info.unwrap().version, version);
+    }
+}
