@@ -223,19 +223,13 @@ fn history(
     clients.history.set_local(service.clone());
     let host_admin = host_admin(context, &shards, membership);
     let jobs = context.jobs(membership, Role::History, &tasks);
+    let records = &context.store.record;
+    let clock = &context.env.clock;
     let deps = HostDeps {
-        dropped_fields: DroppedFields::new(
-            context.store.record.clone(),
-            context.env.clock.clone(),
-            &context.metrics,
-        ),
-        replaced: ReplacedCopies::new(context.store.record.clone()),
-        ledger: LedgerStore::new(context.store.record.clone()),
-        held: HeldTasks::new(
-            context.store.record.clone(),
-            context.clusters.clone(),
-            context.env.clock.clone(),
-        ),
+        dropped_fields: DroppedFields::new(records.clone(), clock.clone(), &context.metrics),
+        replaced: ReplacedCopies::new(records.clone()),
+        ledger: LedgerStore::new(records.clone()),
+        held: HeldTasks::new(records.clone(), context.clusters.clone(), clock.clone()),
         shards: shards.clone(),
         registry: context.registry.clone(),
         clusters: context.clusters.clone(),
@@ -246,7 +240,7 @@ fn history(
             context.store.queue.clone(),
             context.clusters.current_name(),
         ),
-        clock: context.env.clock.clone(),
+        clock: clock.clone(),
         settings: context.settings.clone(),
         metrics: context.metrics.clone(),
         tasks,
@@ -258,17 +252,14 @@ fn history(
     clients.replication.set_local_sampler(host.clone());
     let executors = cluster_history::executors(ExecutorDeps {
         registry: context.registry.clone(),
-        reconnected_workers: Arc::new(ReconnectedWorkers::new(
-            context.store.record.clone(),
-            context.env.clock.clone(),
-        )),
+        reconnected_workers: Arc::new(ReconnectedWorkers::new(records.clone(), clock.clone())),
         matching: clients.matching.clone(),
         history: clients.history.clone(),
-        scheduled_starts: ScheduledStarts::new(context.settings.clone(), context.env.clock.clone()),
+        scheduled_starts: ScheduledStarts::new(context.settings.clone(), clock.clone()),
         batches: Batches::new(
             context.store.visibility.clone(),
             context.settings.clone(),
-            context.env.clock.clone(),
+            clock.clone(),
         ),
         outbound: outbound(context),
         archiver,
