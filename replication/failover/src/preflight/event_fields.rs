@@ -1,18 +1,18 @@
 //! The target's check that it has stored every field of the events that it received.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Display};
 
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{CheckResult, DroppedEventFields, Severity};
 use proto_ids::Timestamp;
 use proto_messages::time;
 
-use super::{facts::Unread, finding::Finding};
+use super::finding::Finding;
 
 /// Returns `None` if the namespace has lost no field within its retention. The warning expires,
 /// because it would otherwise block strict failovers forever.
 pub(super) fn check(
-    records: Result<&BTreeMap<String, DroppedEventFields>, &Unread>,
+    records: Result<&BTreeMap<String, DroppedEventFields>, impl Display>,
     namespace: &Namespace,
     now: Timestamp,
 ) -> Option<CheckResult> {
