@@ -15,7 +15,10 @@ use cluster_shard_state::{
 };
 use parking_lot::Mutex;
 use proto_ids::{RunKey, ShardId, TaskId, Timestamp, maps::HashMap};
-use tokio::sync::{Notify, Semaphore};
+use tokio::{
+    sync::{Notify, Semaphore},
+    time::Instant,
+};
 
 use crate::{
     commit::Committed,
@@ -104,6 +107,8 @@ pub(crate) struct WantedRow<S> {
     pub(crate) tasks: Vec<Arc<QueuedTask>>,
     /// Keeps the readers of spill queues waiting until the row is written.
     pub(crate) rooms: Vec<Room>,
+    /// Set once the row waits for its new run to close.
+    pub(crate) held_until: Option<Instant>,
 }
 
 /// Shards with something to store. Not by id: a shard that was lost must not take the place of its successor, which would
@@ -307,6 +312,7 @@ impl<S: Clone> VisibilityQueue<S> {
                     shard: shard.clone(),
                     tasks: vec![task.clone()],
                     rooms: Vec::from_iter(room),
+                    held_until: None,
                 });
             }
         }

@@ -202,11 +202,11 @@ impl Work {
         let reads = join_all(reads).await;
         let mut rows = Vec::with_capacity(reads.len());
         let mut unreadable = Vec::new();
-        for ((key, wanted), read) in std::mem::take(&mut self.taken).into_iter().zip(reads) {
+        for ((key, mut wanted), read) in std::mem::take(&mut self.taken).into_iter().zip(reads) {
             match read {
                 Ok(mut record) => {
-                    if let Some(delay) = young_runs::remaining_delay(&self.host, &record) {
-                        self.young.hold(key, wanted, delay);
+                    if young_runs::must_wait(&self.host, &record, &mut wanted) {
+                        self.young.hold(key, wanted);
                         continue;
                     }
                     hide_external_payloads(&self.host, &key, &mut record);
@@ -497,6 +497,7 @@ mod tests {
                 shard: (),
                 tasks: vec![Arc::new(task)],
                 rooms: Vec::new(),
+                held_until: None,
             },
         }
     }

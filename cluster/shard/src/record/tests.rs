@@ -189,7 +189,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
             speculative: false,
             identity: v.text(),
             suggest_continue_as_new: true,
-            suggest_continue_as_new_reasons: vec![1],
+            suggest_continue_as_new_reasons: Vec::new(),
             history_size: v.n(),
         }),
         first_workflow_task_scheduled: true,
@@ -533,6 +533,7 @@ fn what_is_written_is_read() {
             last_shared: later.versions.current().items[0],
         }),
         clock: 7,
+        previous_run_id: Some("previous".into()),
         ..(*later.start).clone()
     }
     .into();

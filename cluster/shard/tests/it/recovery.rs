@@ -58,6 +58,8 @@ async fn obligations_are_found_again() {
 #[tokio::test]
 async fn started_is_written_behind() {
     let mut options = crate::world::quick();
+    // Gives the task's timeout a row, which outlasts the outbox.
+    options.near_timer = Duration::from_secs(5);
     options.write_behind_after = Duration::from_secs(3600);
     let world = World::with(options, crate::world::namespace(), false);
     world.start("w").await.unwrap();
