@@ -49,9 +49,11 @@ func Account(ctx workflow.Context, operations []string, carried *State) (State, 
 	if err != nil {
 		return state, err
 	}
+	signals := workflow.GetSignalChannel(ctx, "submit")
 	workflow.Go(ctx, func(ctx workflow.Context) {
 		var operation string
-		for workflow.GetSignalChannel(ctx, "submit").Receive(ctx, &operation) {
+		// A blocked Receive would take a signal from the channel before this coroutine records it.
+		for workflow.Await(ctx, func() bool { return signals.Len() > 0 }) == nil && signals.ReceiveAsync(&operation) {
 			state.Signals = append(state.Signals, operation)
 			pending = append(pending, operation)
 		}
@@ -63,7 +65,7 @@ func Account(ctx workflow.Context, operations []string, carried *State) (State, 
 		if len(pending) == 0 {
 			// The handlers of this workflow task must run first, or their writes would be dropped.
 			err := workflow.Await(ctx, func() bool {
-				return workflow.GetSignalChannel(ctx, "submit").Len() == 0 && workflow.AllHandlersFinished(ctx)
+				return signals.Len() == 0 && workflow.AllHandlersFinished(ctx)
 			})
 			return state, cmp.Or(err, workflow.NewContinueAsNewError(ctx, Account, append([]string{"renew:"}, pending...), &state))
 		}
