@@ -92,8 +92,17 @@ impl TaskView {
     }
 
     /// The view for a task that only carries a query: no token, no started event.
-    pub fn query(ms: &MutableState, extent: Extent) -> Self {
-        Self::of(ms, extent)
+    pub fn query(ms: &MutableState) -> Self {
+        Self::of(ms, Extent::Full)
+    }
+
+    /// The same for the worker that has the run in its cache. It has no events, because the Go SDK
+    /// would try to replay them up to the last completed workflow task, and fail the query.
+    pub fn sticky_query(ms: &MutableState) -> Self {
+        Self {
+            from: ms.execution_info.next_event_id,
+            ..Self::query(ms)
+        }
     }
 
     fn of(ms: &MutableState, extent: Extent) -> Self {

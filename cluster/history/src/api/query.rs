@@ -25,7 +25,7 @@ use crate::{
     api,
     engine::{self, Engine},
     error,
-    poll::{self, Extent, TaskView},
+    poll::{self, TaskView},
     query_registry::{BufferedQuery, QueryCompletion},
     settings,
 };
@@ -241,12 +241,10 @@ async fn direct(
                 && s.cache_epoch == epoch
                 && ms.stays_on_version(&namespace.deployments)
         });
-        let partial = sticky
-            .is_some()
-            .then(|| TaskView::query(ms, Extent::SinceLastCompleted));
+        let partial = sticky.is_some().then(|| TaskView::sticky_query(ms));
         (
             sticky.zip(partial),
-            TaskView::query(ms, Extent::Full),
+            TaskView::query(ms),
             ms.start.task_queue.clone(),
             ms.version_directive(),
             epoch,

@@ -149,10 +149,7 @@ async fn the_worker_with_the_run_in_its_cache_is_asked_first_and_then_any() {
         }
     );
     assert_eq!(asked.unwrap().query_result, payloads("cached"));
-    assert_eq!(
-        answered, 1,
-        "only what followed the last task the worker saw"
-    );
+    assert_eq!(answered, 0, "the Go SDK would try to replay any event");
 }
 
 /// A worker's task may take long to be made, since history is read for it. What was acknowledged meanwhile
