@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use proto_ids::Timestamp;
-use proto_messages::meridian::history::v1::GatewayAttempt;
+use proto_messages::{
+    meridian::history::v1::GatewayAttempt, temporal::api::update::v1::Request as UpdateRequest,
+};
 
-/// How far a gateway's clock may be ahead of the cluster that closed a run.
-const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 /// An older first attempt may have been overtaken by its repeat, after it was delayed in a
 /// partition or a frozen process. A gateway takes longer than this to notice either.
 const PROMPT: Duration = Duration::from_secs(2);
@@ -18,5 +18,15 @@ const PROMPT: Duration = Duration::from_secs(2);
 pub fn duplicates_since(attempt: Option<GatewayAttempt>, now: Timestamp) -> Option<Timestamp> {
     let attempt = attempt?;
     let received = Timestamp::from_nanos(attempt.received_time.max(0)).min(now);
-    (attempt.is_repeat || PROMPT < now.since(received)).then(|| received.minus(CLOCK_SKEW_MAX))
+    (attempt.is_repeat || PROMPT < now.since(received)).then_some(received)
+}
+
+/// Gives an update a request id that all attempts of its call share. The history then distinguishes
+/// it from other updates with the same update id.
+pub fn identify_update(update: &mut UpdateRequest, attempt: Option<GatewayAttempt>) {
+    if let Some(attempt) = attempt
+        && update.request_id.is_empty()
+    {
+        update.request_id = format!("gateway-{}", attempt.received_time);
+    }
 }

@@ -3,12 +3,24 @@
 //! A run deduplicates requests by their ids, but the next run starts with none of them. If a run
 //! closes between two attempts of a request, only this search keeps its successor from taking it too.
 
+use std::time::Duration;
+
 use cluster_core::{MutableState, component::update::UpdateStage};
-use proto_ids::{RunId, Timestamp};
+use proto_ids::{EventId, RunId, Timestamp};
+use proto_messages::{
+    Wire,
+    temporal::api::{
+        history::v1::{History, history_event::Attributes},
+        update::v1::Request as UpdateRequest,
+    },
+};
+use schema_store::history::{Direction, HistoryRange};
 
 use super::Txn;
-use crate::error::ShardError;
+use crate::{error::ShardError, record};
 
+/// How far a gateway's clock may be ahead of the cluster that closed a run.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 /// Bounds the loads of one search. By default, a workflow continues as new at most once a second.
 const RUNS_MAX: usize = 256;
 
@@ -21,8 +33,8 @@ pub enum DedupId<'a> {
     Signal(&'a str),
     /// The request id of a cancellation request.
     Cancel(&'a str),
-    /// An update id.
-    Update(&'a str),
+    /// An update. Its id alone is not enough, because applications may use it again in the next run.
+    Update(&'a UpdateRequest),
 }
 
 /// A request of which another attempt may have taken effect.
@@ -30,8 +42,7 @@ pub enum DedupId<'a> {
 pub struct PossibleDuplicate<'a> {
     /// The id that all attempts share.
     pub id: DedupId<'a>,
-    /// No attempt is older than this. A run that closed earlier may have used the same update id
-    /// for another update.
+    /// No attempt is older than this, by the gateway's clock.
     pub since: Timestamp,
 }
 
@@ -46,8 +57,8 @@ impl DedupId<'_> {
             }
             Self::Signal(id) => run.signal_request_ids.contains(id),
             Self::Cancel(id) => run.execution_info.cancel_request.as_deref() == Some(id),
-            Self::Update(id) => !matches!(
-                run.update_stage(id),
+            Self::Update(update) => !matches!(
+                run.update_stage(update_id(update)),
                 UpdateStage::Unknown | UpdateStage::Closed { .. }
             ),
         }
@@ -78,17 +89,103 @@ impl Txn {
             let Some(run) = self.peek(&run_id).await? else {
                 break;
             };
-            if !run.is_running() && run.wall_time(run.execution_info.close_time) < request.since {
+            if closed_before(run, request.since.minus(CLOCK_SKEW_MAX)) {
                 break;
             }
+            next = run.start.predecessor().cloned();
             // A run that has lost a conflict does not count: its events are reapplied to the winner,
             // which deduplicates them.
             if !run.is_displaced() && request.id.is_known_to(run) {
-                return Ok((!visited.is_empty()).then_some(run_id));
+                if visited.is_empty() {
+                    return Ok(None);
+                }
+                if self.is_same_request(&run_id, request).await? {
+                    return Ok(Some(run_id));
+                }
             }
-            next = run.start.predecessor().cloned();
             visited.push(run_id);
         }
         Ok(None)
     }
+
+    /// Whether a closed run that knows the request's id has taken this very request.
+    async fn is_same_request(
+        &mut self,
+        run_id: &RunId,
+        request: PossibleDuplicate<'_>,
+    ) -> Result<bool, ShardError> {
+        let DedupId::Update(update) = request.id else {
+            return Ok(true);
+        };
+        let taken = self.stored_update(run_id, update_id(update)).await?;
+        let Some((taken, run)) = taken.zip(self.peek(run_id).await?) else {
+            return Ok(false);
+        };
+        // An SDK sends a waiting update again in a new call, which gets another request id. That
+        // call began before the run closed, unlike one that uses the update id in the next run.
+        let is_sent_again = taken.input == update.input && !closed_before(run, request.since);
+        Ok(taken.request_id == update.request_id || is_sent_again)
+    }
+
+    /// Reads the request of an update from the event that admitted or accepted it.
+    async fn stored_update(
+        &mut self,
+        run_id: &RunId,
+        update_id: &str,
+    ) -> Result<Option<UpdateRequest>, ShardError> {
+        let shard = self.shard().clone();
+        self.earlier_writes().await?;
+        let run = self.peek(run_id).await?;
+        let Some((run, update)) = run.and_then(|run| Some((run, run.updates.get(update_id)?)))
+        else {
+            return Ok(None);
+        };
+        let event_id = if update.admitted_event_id == EventId::default() {
+            update.accepted_event_id
+        } else {
+            update.admitted_event_id
+        };
+        let range = HistoryRange {
+            shard: shard.id(),
+            branch: record::branch_record(shard.id(), &run.versions.current().branch),
+            from: event_id.get(),
+            until: event_id.next().get(),
+            limit: 1,
+            direction: Direction::Forward,
+        };
+        let Some(node) = shard
+            .0
+            .host
+            .deps
+            .store
+            .history
+            .history_read(range)
+            .await?
+            .pop()
+        else {
+            return Ok(None);
+        };
+        let history = History::from_wire(node.data).map_err(|error| {
+            ShardError::Corrupt(format!("event {event_id} of run {run_id}: {error}"))
+        })?;
+        let event = history
+            .events
+            .into_iter()
+            .find(|event| event.event_id == event_id.get());
+        Ok(match event.and_then(|event| event.attributes) {
+            Some(Attributes::WorkflowExecutionUpdateAdmittedEventAttributes(a)) => a.request,
+            Some(Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(a)) => {
+                a.accepted_request
+            }
+            _ => None,
+        })
+    }
+}
+
+fn closed_before(run: &MutableState, time: Timestamp) -> bool {
+    !run.is_running() && run.wall_time(run.execution_info.close_time) < time
+}
+
+fn update_id(update: &UpdateRequest) -> &str {
+    update.meta.as_ref().map_or("", |meta| &meta.update_id)
 }

@@ -31,6 +31,7 @@ use crate::{
     change,
     engine::Engine,
     error::{self, HistoryError},
+    gateway_attempt::identify_update,
     message_waiters::MessageWaiter,
 };
 
@@ -63,12 +64,13 @@ pub async fn update_with_start(
     let start = api::required(request.start)?;
     let update_request = api::required(request.update)?;
     let wait_policy = update_request.wait_policy.unwrap_or_default();
-    let update = api::required(update_request.request)?;
+    let mut update = api::required(update_request.request)?;
     let key = key(&request.namespace_id, &start.workflow_id)?;
     let shard = engine.shard_of(&key).await?;
-    let update_id = update.meta.as_ref().map_or("", |m| &m.update_id);
+    let update_id = &update.meta.clone().unwrap_or_default().update_id;
     let expected = &engine.expected_updates;
     let attempt = expected.resume(&key, update_id, request.gateway_attempt);
+    identify_update(&mut update, attempt);
     let stage = if attempt.is_some_and(|attempt| attempt.is_draining) {
         Stage::Admitted
     } else {
@@ -203,7 +205,7 @@ impl UpdateWithStart<'_> {
         params: &StartParams,
         current: &CurrentRecord,
     ) -> Result<Option<Result<Started, HistoryError>>, HistoryError> {
-        let id = DedupId::Update(self.update_id());
+        let id = DedupId::Update(self.update);
         if let Some(started) = retried::in_earlier_run(txn, params, id).await? {
             return Ok(Some(Ok(started)));
         }

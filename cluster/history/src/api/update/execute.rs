@@ -18,7 +18,10 @@ use cluster_rpc::status;
 use cluster_shard::{DedupId, Shard};
 
 use super::wait::{Reached, Waited, wait};
-use crate::{api, engine::Engine, message_waiters::MessageWaiter, poll::execution};
+use crate::{
+    api, engine::Engine, gateway_attempt::identify_update, message_waiters::MessageWaiter,
+    poll::execution,
+};
 
 /// How often an update is brought to its run before the caller has to come again.
 const ATTEMPTS: usize = 10;
@@ -43,11 +46,12 @@ pub async fn update(
         Stage::Unspecified => Stage::Completed,
         stage => stage,
     };
-    let update = api::required(api_request.request)?;
-    let update_id = update.meta.as_ref().map_or("", |m| &m.update_id);
+    let mut update = api::required(api_request.request)?;
+    let update_id = &update.meta.clone().unwrap_or_default().update_id;
     let shard = engine.shard_of(&key).await?;
     let expected = &engine.expected_updates;
     let attempt = expected.resume(&key, update_id, request.gateway_attempt);
+    identify_update(&mut update, attempt);
     for _ in 0..ATTEMPTS {
         let (run, mut waiter) =
             admit(engine, &shard, &key, &first_run_id, &update, attempt).await?;
@@ -94,7 +98,7 @@ async fn admit(
     attempt: Option<GatewayAttempt>,
 ) -> Result<(RunKey, MessageWaiter), Status> {
     let update_id = update.meta.as_ref().map_or("", |m| &m.update_id);
-    let id = DedupId::Update(update_id);
+    let id = DedupId::Update(update);
     let admitted = engine.update_once(shard, key, attempt, id, |ms, ctx| {
         if !first_run_id.is_empty() && *first_run_id != ms.start.first_run_id {
             return Err(Refusal::FirstRunMismatch);

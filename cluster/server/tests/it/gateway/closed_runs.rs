@@ -333,4 +333,18 @@ async fn a_forwarded_attempt_is_checked_against_the_runs_since_its_call() {
         close_run(&sites.west, 1, NextRun::Continued)
     );
     assert_eq!(taker, second, "the repeat of a later call");
+
+    // This gateway's clock is ahead, so the run seems to close before the call began.
+    let ahead = env().clock.now_nanos() + 3_000_000_000;
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    let (taker, third) = tokio::join!(
+        send(ahead, true),
+        close_run(&sites.west, 1, NextRun::Continued)
+    );
+    assert_eq!(
+        taker, third,
+        "a call just after a run with the same update id"
+    );
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert_eq!(send(ahead, true).await, third, "its next attempt");
 }
