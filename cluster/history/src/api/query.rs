@@ -177,7 +177,8 @@ fn route(ms: &MutableState, query_context: QueryContext) -> QueryRoute {
     let task = ms.execution_info.workflow_task.as_ref();
     let never_ran = ms.execution_info.last_completed_started_event_id == EventId::new(0);
     let is_started = task.is_some_and(|t| t.started_event_id.get() > 0);
-    if never_ran && !is_started {
+    // A standby cannot put the query on a started task, and a direct one would have nothing to replay.
+    if never_ran && (!is_started || is_open && !is_active) {
         if !is_open {
             return QueryRoute::NotReady(
                 "Workflow execution closed before WorkflowTaskStarted event",

@@ -38,6 +38,7 @@ mod quotas;
 mod schedule_input;
 mod schedules;
 mod shutdown;
+mod standby_queries;
 mod switches;
 mod time_skipping;
 mod two_sides;
