@@ -1,4 +1,4 @@
-"""Counts the work of a pair, from PostgreSQL's log and the kernel's sockets. Counts hardly depend on the machine."""
+"""Counts the work of a pair, from PostgreSQL's log and the kernel's sockets."""
 
 import re
 import subprocess
