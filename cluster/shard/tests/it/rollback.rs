@@ -9,6 +9,19 @@ async fn rolled_back() -> World {
     let database = MemoryStore::new();
     let world = World::over(database.store(), quick(), namespace(), false);
     world.start("w").await.expect("start");
+    // The host would notice the rollback during this wait, so it comes first.
+    let run = key("w");
+    until("the run is listed", || {
+        at_once(
+            world
+                .base
+                .visibility
+                .visibility_get(&run.namespace_id, &run.run_id),
+        )
+        .unwrap()
+        .is_some()
+    })
+    .await;
     let earlier = database.copy();
     world.signal("w", "lost").await.expect("signal");
     database.roll_back_to(&earlier);
@@ -36,7 +49,6 @@ async fn a_visibility_row_that_shows_a_lost_state_is_rewritten() {
     let (world, run) = (rolled_back().await, key("w"));
     let rows = &world.base.visibility;
     let row = || at_once(rows.visibility_get(&run.namespace_id, &run.run_id)).unwrap();
-    until("the run is listed", || row().is_some()).await;
     let mut ahead = row().unwrap();
     let status = ahead.status;
     (ahead.status, ahead.version) = (status + 1, ahead.version + 1);
