@@ -17,7 +17,8 @@ cp "$root/.gitignore" .
 install -D --target-directory=scenarios/manual "$root"/scenarios/manual/{links,document}.py
 git ls-files --others '*.sh' '*.py' >.ci/unlinted.txt
 printf '[workspace]\nresolver = "3"\n' >Cargo.toml
-for name in xtask meridian proto-rpcs outer/inner scenarios/sdk; do cargo new --vcs none --quiet --lib "$name"; done
+for name in xtask meridian proto-rpcs outer/inner scenarios/sdk scenarios/sdk/descriptors; do cargo new --vcs none --quiet --lib "$name"; done
+echo '[workspace]' >>scenarios/sdk/descriptors/Cargo.toml
 echo 'fn main() {}' >meridian/src/main.rs
 mkdir meridian/tests proto-rpcs/tests
 echo '//! Empty.' | tee meridian/tests/surface.rs >proto-rpcs/tests/compatibility.rs
