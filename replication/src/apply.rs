@@ -303,8 +303,9 @@ impl Applier {
                         .last()
                         .map(|last| last.version)
                         .unwrap_or_default();
-                    if deleted::is_too_late(txn, at, &work.key, version).await? {
-                        return Ok(None);
+                    match deleted::tombstone(txn, at, &work.key).await? {
+                        Some(deleted_under) if version <= deleted_under => return Ok(None),
+                        tombstone => progress.revives_run |= tombstone.is_some(),
                     }
                     if let Some(run) = txn.peek(&work.key.run_id).await? {
                         let mut events = unwritten::passed_over(run, &work.items, &work.batches);
@@ -330,6 +331,9 @@ impl Applier {
                     if absorbed.events > 0 {
                         reapply_task::stage_absorbed(txn, at, &work.key.run_id, &absorbed, &here)
                             .await?;
+                    }
+                    if progress.revives_run {
+                        deletion::resend_revived(txn, &work.key, &here.name).await?;
                     }
                     Ok(Some(absorbed))
                 },

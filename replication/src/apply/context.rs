@@ -56,6 +56,8 @@ pub(crate) struct Progress {
     pub(super) events: usize,
     /// Whether the run was missing when the task arrived.
     pub(super) creates_run: bool,
+    /// Whether this cluster had deleted that run, under an earlier version.
+    pub(super) revives_run: bool,
     /// The gap pulled last; the same gap again means that pulling does not close it.
     pub(super) gap: Option<Missing>,
     /// Set if the task failed because its events contradict the local copy.

@@ -18,10 +18,19 @@ pub(super) async fn is_too_late(
     key: &RunKey,
     version: FailoverVersion,
 ) -> Result<bool, ApplyError> {
+    Ok(tombstone(txn, at, key).await? >= Some(version))
+}
+
+/// Returns the version under which this cluster deleted a run that a standby now sends.
+pub(super) async fn tombstone(
+    txn: &mut Txn,
+    at: &ApplyTarget,
+    key: &RunKey,
+) -> Result<Option<FailoverVersion>, ApplyError> {
     if txn.namespace().is_active_in(&at.source) || txn.peek(&key.run_id).await?.is_some() {
-        return Ok(false);
+        return Ok(None);
     }
-    Ok(at.shard.deleted_under(&key.run_id).await? >= Some(version))
+    Ok(at.shard.deleted_under(&key.run_id).await?)
 }
 
 impl Applier {

@@ -225,6 +225,22 @@ async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, Appl
     Ok(Outcome::Applied)
 }
 
+/// Resends a deleted run that a later version has brought back to the active cluster. The deletion
+/// may still be in flight, and then removes the other copies, including that of the later writer.
+pub(super) async fn resend_revived(
+    txn: &mut Txn,
+    key: &RunKey,
+    here: &ClusterName,
+) -> Result<(), ApplyError> {
+    if txn.namespace().is_active_in(here)
+        && let Some(run) = txn.peek(&key.run_id).await?
+    {
+        let tasks = resend_tasks(run);
+        txn.add_tasks(&key.run_id, tasks)?;
+    }
+    Ok(())
+}
+
 /// Tasks that send the run's last event and its activities. A receiver fetches the earlier events.
 fn resend_tasks(run: &MutableState) -> Vec<Task> {
     resend_last_batch(run)
