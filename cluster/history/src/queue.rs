@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use cluster_rpc::{HistoryClient, MatchingClient};
 use cluster_runtime::Metrics;
-use cluster_shard::Executors;
+use cluster_shard::{Executors, QueuedTask};
 use namespaces::{ReconnectedWorkers, Registry};
 
 use crate::{attempts::AttemptMeters, metrics::CompletionMeters};
@@ -56,6 +56,17 @@ pub struct ExecutorDeps {
     pub archiver: Archiver,
     /// Where metrics are registered.
     pub metrics: Metrics,
+}
+
+impl ExecutorDeps {
+    /// Returns the namespace's failover version, if the task was made under an earlier one.
+    fn inherited_at_version(&self, task: &QueuedTask) -> Option<i64> {
+        let current = self
+            .registry
+            .by_id(&task.run.namespace_id)?
+            .failover_version;
+        (task.task.version < current).then_some(current.get())
+    }
 }
 
 /// The executors the kernel is started with.

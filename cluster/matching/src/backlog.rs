@@ -18,7 +18,7 @@ use schema_store::{
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
-use crate::{engine::Engine, matcher::Place, queue::Queue};
+use crate::{engine::Engine, queue::Queue};
 
 /// Tasks in one transaction at most.
 const BATCH: usize = 256;
@@ -28,7 +28,7 @@ const WAITING: usize = 4_096;
 struct Append {
     queue: Arc<Queue>,
     request: AddTaskRequest,
-    held_at: Option<Place>,
+    turn: Option<i64>,
     done: oneshot::Sender<Result<(), Status>>,
 }
 
@@ -46,12 +46,12 @@ impl Backlog {
         (Self(senders), receivers)
     }
 
-    /// Returns once the task is durable. `held_at` is its place if it was held for a poller first.
+    /// Returns once the task is durable. It gets a new turn unless it has one.
     pub(crate) async fn append(
         &self,
         queue: Arc<Queue>,
         request: AddTaskRequest,
-        held_at: Option<Place>,
+        turn: Option<i64>,
     ) -> Result<(), Status> {
         let mut hasher = DefaultHasher::new();
         queue.key.hash(&mut hasher);
@@ -60,7 +60,7 @@ impl Backlog {
         let append = Append {
             queue,
             request,
-            held_at,
+            turn,
             done,
         };
         let stopping = || status::unavailable("matching is shutting down");
@@ -102,7 +102,7 @@ struct Numbered {
 fn number(appends: Vec<Append>, engine: &Weak<Engine>) -> Vec<Numbered> {
     let mut numbered = Vec::with_capacity(appends.len());
     for append in appends {
-        let Some(position) = append.queue.take_position(&append.request, append.held_at) else {
+        let Some(position) = append.queue.take_position(&append.request, append.turn) else {
             unload(engine, &append.queue);
             answer(
                 append,

@@ -2,6 +2,7 @@
 //! and held tasks back to their callers, who find the new owner.
 
 mod acquisitions;
+mod adding;
 mod obsolete;
 mod owners;
 mod probe;
@@ -26,10 +27,7 @@ use namespaces::Registry;
 use parking_lot::Mutex;
 use proto_ids::{FormatLevel, RangeId, Timestamp, maps::HashMap};
 use proto_messages::{
-    meridian::{
-        matching::v1::{AddTaskRequest, AddTaskResponse},
-        nexus::v1::NexusAnswer,
-    },
+    meridian::nexus::v1::NexusAnswer,
     temporal::api::{
         taskqueue::v1::TaskQueueConfig,
         workflowservice::v1::{
@@ -41,7 +39,7 @@ use schema_store::{
     StoreError,
     task_queue::{TaskQueueKey, TaskQueueStore},
 };
-use tokio::sync::{OnceCell, oneshot};
+use tokio::sync::OnceCell;
 use tonic::Status;
 
 pub(crate) use self::rounds::Round;
@@ -52,8 +50,8 @@ use crate::{
     eviction::{Evictions, Recipient},
     metrics::MatchingMetrics,
     pace::Pace,
-    queue::{HOLD, Part, Queue},
-    task::{Fate, Origin, Waiting},
+    queue::{Part, Queue},
+    task::Waiting,
     turns,
     workers::Workers,
 };
@@ -315,53 +313,6 @@ impl Engine {
         }
     }
 
-    /// Takes a task: into the hands of a poller, or into the backlog. Returns whether a poller took it.
-    pub(crate) async fn add(
-        &self,
-        queue: &Arc<Queue>,
-        request: AddTaskRequest,
-    ) -> Result<AddTaskResponse, Status> {
-        if queue.part == Part::Sticky {
-            return self.add_sticky(queue, request);
-        }
-        let (caller, mut fate) = oneshot::channel();
-        let task = Waiting::new(request, Origin::Held(caller));
-        let (request, held_at) = match queue.offer(task) {
-            Err(task) => (task.request, None),
-            Ok(slot) => match tokio::time::timeout(HOLD, &mut fate).await {
-                Ok(ended) => return self.answer_held(queue, ended),
-                Err(_) => match queue.withdraw(slot) {
-                    Some(task) => (task.request, Some(slot)),
-                    // A poller has it in hand: its end is near.
-                    None => return self.answer_held(queue, fate.await),
-                },
-            },
-        };
-        // From another partition the caller forwards it to the root.
-        if queue.part == Part::Root {
-            self.metrics.spilled(queue);
-            Box::pin(self.append(queue, request, held_at)).await?;
-        }
-        Ok(AddTaskResponse {
-            sync_matched: false,
-        })
-    }
-
-    fn answer_held(
-        &self,
-        queue: &Queue,
-        ended: Result<Fate, oneshot::error::RecvError>,
-    ) -> Result<AddTaskResponse, Status> {
-        match ended {
-            Ok(Fate::Done) => {
-                self.metrics.sync_matched(queue);
-                Ok(AddTaskResponse { sync_matched: true })
-            }
-            Ok(Fate::Again(why)) => Err(status::unavailable(why)),
-            Err(_) => Err(status::unavailable("the task queue was unloaded")),
-        }
-    }
-
     /// Returns what a worker gets now, if its cached copy of the task's run may be stale.
     pub(crate) fn hold(&self, recipient: Recipient, cache_epoch: u64, task: Task) -> Task {
         let (nonce, _) = self.env.random.uuid().as_u64_pair();
@@ -372,23 +323,6 @@ impl Engine {
     pub(crate) fn polled(&self, queue: &Queue, task: &Waiting) {
         let now = Timestamp::from_nanos(self.env.clock.now_nanos());
         self.metrics.polled(queue, task, now);
-    }
-
-    fn add_sticky(
-        &self,
-        queue: &Arc<Queue>,
-        request: AddTaskRequest,
-    ) -> Result<AddTaskResponse, Status> {
-        if !queue.has_worker() || queue.is_full() {
-            return Err(match queue.has_stopped_worker() {
-                true => status::sticky_worker_stopped(),
-                false => status::sticky_worker_unavailable(),
-            });
-        }
-        let waits = queue.offer_volatile(Waiting::new(request, Origin::Volatile));
-        Ok(AddTaskResponse {
-            sync_matched: !waits,
-        })
     }
 
     /// Counts the tasks that earlier owners left. The reader continues if that takes too long.

@@ -1,5 +1,5 @@
 //! Pollers against tasks: who gets what, in which order, and how fast. Pollers are served in the
-//! order they came; tasks by priority, then by the turns of their fairness keys if these take turns, then in the order they came.
+//! order they came; tasks by priority, then by their turns, then in the order they came.
 //! No clock of its own, no waiting.
 
 mod key_index;
@@ -13,7 +13,11 @@ use parking_lot::Mutex;
 use proto_ids::Timestamp;
 
 use self::key_index::{KeyIndex, Next};
-use crate::{fairness::Terms, pace::Pace, turns::Turns};
+use crate::{
+    fairness::Terms,
+    pace::Pace,
+    turns::{self, Turns},
+};
 
 /// Names a waiting poller or task within one matcher.
 pub type Slot = u64;
@@ -107,12 +111,6 @@ impl<P, T> Matcher<P, T> {
     }
 
     /// Adds a task; lower priority numbers go first.
-    pub fn add_task(&mut self, priority: i32, task: T, terms: impl Fn(&T) -> Terms<'_>) -> Place {
-        let turn = self.give_turn(priority, terms(&task));
-        self.add_task_at(priority, turn, task, terms)
-    }
-
-    /// Adds a task that already has its turn.
     pub fn add_task_at(
         &mut self,
         priority: i32,
@@ -143,20 +141,19 @@ impl<P, T> Matcher<P, T> {
         place
     }
 
-    /// Returns the turn of a new task; 0 if keys do not take turns.
-    pub fn give_turn(&mut self, priority: i32, terms: Terms<'_>) -> i64 {
-        match (&mut self.turns, terms) {
-            (Some(turns), Terms::Limited { key, weight }) => {
-                turns.give(priority, key, self.pace.lock().keys.weight(key, weight))
-            }
-            _ => 0,
-        }
+    /// Returns the fair turn of a new task, if keys take turns.
+    pub fn give_turn(&mut self, priority: i32, terms: Terms<'_>) -> Option<i64> {
+        let Terms::Limited { key, weight } = terms else {
+            return None;
+        };
+        let turns = self.turns.as_mut()?;
+        Some(turns.give(priority, key, self.pace.lock().keys.weight(key, weight)))
     }
 
     /// Records the turn of a stored task, which an earlier owner may have given.
     pub fn note_turn(&mut self, priority: i32, turn: i64, terms: Terms<'_>) {
         if let (Some(turns), Terms::Limited { key, weight }) = (&mut self.turns, terms)
-            && 0 < turn
+            && turns::is_fair(turn)
         {
             turns.note(
                 priority,

@@ -5,7 +5,9 @@
 
 mod advice;
 mod assigned;
+mod checks;
 mod heads;
+mod inherited;
 mod meter;
 mod pollers;
 mod precedence;
@@ -30,9 +32,11 @@ use tokio::{sync::oneshot, time::Instant};
 use advice::Pace;
 pub(crate) use advice::SETTINGS;
 pub(crate) use assigned::Assigned;
+use checks::Checks;
 use heads::Backlog;
 #[cfg(test)]
 pub(crate) use heads::HEAD_TASKS;
+use inherited::InheritedBacklog;
 use pollers::Pollers;
 pub(crate) use pollers::Worker;
 use rates::SYSTEM_LIMIT;
@@ -102,8 +106,8 @@ struct State {
     last_poll: Timestamp,
     seen: Pollers,
     backlog: Backlog,
-    /// When the first stored tasks were last checked with history.
-    checked_at: Instant,
+    checks: Checks,
+    inherited: Option<Box<InheritedBacklog>>,
     /// Whether `matching.enableFairness` was set when the queue was loaded.
     is_fair: bool,
     traffic: Traffic,
@@ -113,7 +117,7 @@ struct State {
     worker_stopped: bool,
     /// When the normal queue last had nothing that goes before the tasks of this sticky one.
     was_first: Option<Instant>,
-    /// When the next pair is tried, while a rate makes both sides wait.
+    /// When the next pair is tried, while both sides have to wait.
     pumps_at: Option<Timestamp>,
     /// Tasks per second, as the last worker wants it that said so.
     worker_limit: Option<f64>,
@@ -146,7 +150,8 @@ impl Queue {
                 last_poll: Timestamp::ZERO,
                 seen: Pollers::default(),
                 backlog: Backlog::new(range),
-                checked_at: Instant::now(),
+                checks: Checks::default(),
+                inherited: None,
                 is_fair: false,
                 traffic: Traffic::default(),
                 advised: Pace::default(),
@@ -281,7 +286,11 @@ impl Queue {
 
     fn pair(self: &Arc<Self>, state: &mut State, now: Timestamp) {
         loop {
-            match state.matcher.step(now, Waiting::terms) {
+            let step = match state.inheritance_pause() {
+                Some(pause) => Step::Wait(now.plus(pause)),
+                None => state.matcher.step(now, Waiting::terms),
+            };
+            match step {
                 Step::Idle => return,
                 Step::Wait(until) => {
                     // One timer does for all who wait.

@@ -86,10 +86,7 @@ impl Waiting {
     pub(crate) fn new(request: AddTaskRequest, origin: Origin) -> Self {
         let wait =
             proto_messages::time::duration_from_proto(request.schedule_to_start_timeout.as_ref());
-        let created = request
-            .created_time
-            .as_ref()
-            .map_or(Timestamp::ZERO, proto_messages::time::from_proto);
+        let created = scheduled_at(&request);
         let expires = if wait.is_zero() || created.is_zero() {
             Timestamp::ZERO
         } else {
@@ -128,6 +125,12 @@ impl Waiting {
         }
         priority(&self.request)
     }
+}
+
+/// When the task's current attempt was scheduled.
+pub(crate) fn scheduled_at(request: &AddTaskRequest) -> Timestamp {
+    let created = request.created_time.as_ref();
+    created.map_or(Timestamp::ZERO, proto_messages::time::from_proto)
 }
 
 /// The priority that a task's workflow names.

@@ -1,11 +1,17 @@
-//! Whose turn it is among the fairness keys of a priority, pure.
+//! The order of the tasks of one priority, pure.
+//!
+//! A task has either a *fair* turn, which follows the previous task of its fairness key, or a turn
+//! *by age*. The two kinds use separate ranges, so a stored position shows which one it has.
 
 use proto_ids::maps::HashMap;
+use proto_messages::meridian::matching::v1::AddTaskRequest;
 
 use cluster_runtime::Key;
 
-use crate::task::LOWEST_PRIORITY;
+use crate::task::{self, LOWEST_PRIORITY};
 
+/// Turns by age begin here, above all fair turns.
+const FIRST_BY_AGE: i64 = 1 << 62;
 /// How far the turns of a key with weight 1 lie apart.
 const STRIDE: f64 = 1_000.0;
 /// Keys remembered before those are forgotten that stand no worse than a new one.
@@ -17,6 +23,20 @@ pub(crate) static ENABLED: Key<bool> = Key::new(
     "Whether tasks of one priority are dispatched across fairness keys by weight. A task queue reads this setting when it is loaded.",
 )
 .per_task_queue();
+
+/// Returns a turn that sorts tasks as they were scheduled, in whatever order they arrive.
+pub fn by_age(task: &AddTaskRequest) -> i64 {
+    // The activities of one workflow task have the same time.
+    let nanos = task::scheduled_at(task)
+        .nanos()
+        .saturating_add(task.scheduled_event_id);
+    FIRST_BY_AGE.saturating_add(nanos.max(0))
+}
+
+/// Whether [`Turns`] gave this turn.
+pub fn is_fair(turn: i64) -> bool {
+    (1..FIRST_BY_AGE).contains(&turn)
+}
 
 /// Each key gets its turns one stride apart, the shorter the more it weighs. A new key begins where the others are, so no backlog of
 /// one key is in the way of another.
@@ -65,6 +85,9 @@ impl Turns {
 
     /// A task went in its turn.
     pub fn reached(&mut self, priority: i32, turn: i64) {
+        if !is_fair(turn) {
+            return;
+        }
         let now = self
             .reached
             .entry(priority.min(LOWEST_PRIORITY))

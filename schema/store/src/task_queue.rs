@@ -30,7 +30,7 @@ pub type Acquired = BTreeMap<TaskQueueKey, RangeId>;
 pub struct Position {
     /// Lower numbers are dispatched first.
     pub priority: i32,
-    /// The task's turn among the fairness keys; 0 if keys do not take turns.
+    /// Orders the tasks of one priority, by their fairness keys or by age.
     pub turn: i64,
     /// Unique in the queue, and rising with each append.
     pub task_id: TaskId,

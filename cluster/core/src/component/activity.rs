@@ -28,7 +28,7 @@ pub(crate) use self::{
     apply::{dispatch_again, fail_started, restart_clocks},
     attempt::{set_request_ids, set_worker_version, start_eager},
     describe::{activity_state, paused_types},
-    options::{check_priority, is_same_priority, snake_case},
+    options::{check_priority, snake_case},
     priority::{requeue_inheriting, validate_priority},
     record::{pause, read_pause},
     schedule::scheduled,
@@ -37,7 +37,7 @@ pub(crate) use self::{
 pub use self::{
     delivery::{ResendActivity, WithdrawActivityStart},
     operate::{PauseActivity, ResetActivity, Selection, UnpauseActivity},
-    options::{OptionsChange, UpdateActivityOptions},
+    options::{OptionsChange, UpdateActivityOptions, is_same_priority},
     request::{
         ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat, StartActivity,
     },

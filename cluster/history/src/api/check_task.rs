@@ -1,6 +1,6 @@
 //! CheckTask: matching asks whether a stored task is still needed, without starting it.
 
-use cluster_core::MutableState;
+use cluster_core::{MutableState, component::activity::is_same_priority};
 use cluster_rpc::status;
 use proto_ids::EventId;
 use proto_messages::meridian::history::v1::{CheckTaskRequest, Empty};
@@ -8,21 +8,29 @@ use tonic::Status;
 
 use crate::{api, engine::Engine, error};
 
-/// Returns NOT_FOUND if the task's run, workflow task or activity has ended. A start would return
-/// the same. A task that is only started or paused counts as needed.
+/// Returns NOT_FOUND if the task's run, workflow task or activity has ended, or another task has
+/// replaced it. A start would return the same. A task that is only started or paused counts as needed.
 pub async fn check_task(engine: &Engine, request: CheckTaskRequest) -> Result<Empty, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let shard = engine.shard_since(&key, request.range_id).await?;
-    let scheduled = EventId::new(request.scheduled_event_id);
-    let is_needed = |ms: &MutableState| {
-        let workflow_task = ms.execution_info.workflow_task.as_ref();
-        let is_pending = ms.activities.contains_key(&scheduled)
-            || workflow_task.is_some_and(|task| task.scheduled_event_id == scheduled);
-        ms.is_running() && is_pending
-    };
-    match shard.read(&key, is_needed).await {
+    match shard.read(&key, |ms| is_needed(ms, &request)).await {
         Ok(true) => Ok(Empty {}),
         Ok(false) => Err(status::not_found("the task is obsolete")),
         Err(failure) => Err(error::status(failure.into(), &key)),
     }
+}
+
+fn is_needed(ms: &MutableState, task: &CheckTaskRequest) -> bool {
+    if !ms.is_running() {
+        return false;
+    }
+    let scheduled = EventId::new(task.scheduled_event_id);
+    if let Some(activity) = ms.activities.get(&scheduled) {
+        return (activity.stamp, activity.attempt) <= (task.stamp, task.attempt);
+    }
+    let pending = ms.execution_info.workflow_task.as_ref();
+    let priority = ms.start.priority.clone().unwrap_or_default();
+    let queued_with = task.priority.as_ref();
+    pending.is_some_and(|pending| pending.scheduled_event_id == scheduled)
+        && queued_with.is_none_or(|queued| is_same_priority(Some(queued), Some(&priority)))
 }

@@ -23,10 +23,7 @@ use schema_store::task_queue::{Position, TaskQueueKey};
 use tonic::Status;
 
 use super::{Engine, unreadable};
-use crate::{
-    matcher::Place,
-    queue::{Part, Queue, ScanScope},
-};
+use crate::queue::{Part, Queue, ScanScope};
 
 /// Returns the stored key of a version's queue. The suffix makes the name unambiguous, and differs
 /// from that of a partition.
@@ -108,11 +105,11 @@ impl Engine {
         &self,
         queue: &Arc<Queue>,
         task: AddTaskRequest,
-        held_at: Option<Place>,
+        turn: Option<i64>,
     ) -> Result<(), Status> {
         let before = self.route(queue.base());
         let is_misplaced = before.is_some() && self.is_misplaced(queue, &task);
-        self.backlog.append(queue.clone(), task, held_at).await?;
+        self.backlog.append(queue.clone(), task, turn).await?;
         if is_misplaced || before != self.route(queue.base()) {
             queue.request_scan();
         }

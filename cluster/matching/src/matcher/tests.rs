@@ -208,3 +208,10 @@ fn late_timers_do_not_lower_a_rate_and_idle_time_earns_no_burst() {
         assert_eq!(dispatch_at(5_000), 1);
     }
 }
+
+impl<P, T> Matcher<P, T> {
+    fn add_task(&mut self, priority: i32, task: T, terms: impl Fn(&T) -> Terms<'_>) {
+        let turn = self.give_turn(priority, terms(&task)).unwrap_or_default();
+        self.add_task_at(priority, turn, task, terms);
+    }
+}

@@ -7,8 +7,8 @@
 //! * *finished*: started, obsolete or moved, but not yet deleted;
 //! * *unread*: neither of these, and at or above the cursor of its priority.
 //!
-//! A new fairness key's task belongs before the cursor. If the head is full, its last task becomes
-//! unread again, and the cursor moves back.
+//! A new fairness key's task, or a late one, belongs before the cursor. If the head is full, its last
+//! task becomes unread again, and the cursor moves back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,7 @@ use super::State;
 use crate::{
     matcher::Place,
     task::{self, LOWEST_PRIORITY, Origin, Waiting},
+    turns,
 };
 
 /// Tasks of one priority in memory.
@@ -70,10 +71,10 @@ struct Head {
 }
 
 impl Page {
-    /// Returns the tasks in the order in which they were appended.
+    /// Returns the tasks in the order in which they were scheduled.
     pub(crate) fn oldest_first(&self) -> impl Iterator<Item = (Position, &AddTaskRequest)> {
         let mut tasks = Vec::from_iter(self.tasks.iter().map(|(position, task)| (*position, task)));
-        tasks.sort_by_key(|(position, _)| position.task_id);
+        tasks.sort_by_key(|(position, task)| (turns::by_age(task), position.task_id));
         tasks.into_iter()
     }
 
@@ -191,11 +192,11 @@ impl Backlog {
 
 impl State {
     /// Returns the position of a task that is about to be appended, or `None` if the range has no
-    /// more ids. A task keeps the turn that it had at the place `held_at`.
+    /// more ids. The task gets a new turn unless it has one.
     pub(super) fn take_position(
         &mut self,
         task: &AddTaskRequest,
-        held_at: Option<Place>,
+        turn: Option<i64>,
     ) -> Option<Position> {
         let task_id = self.backlog.last_id.next();
         if task_id.get() >> RANGE_BITS != self.backlog.range.get() {
@@ -207,10 +208,9 @@ impl State {
         }
         let priority = task::priority(task).min(LOWEST_PRIORITY);
         self.advance_turns(priority);
-        let turn = match held_at {
-            Some((_, turn, _)) => turn,
-            None => self.matcher.give_turn(priority, task::terms(task)),
-        };
+        let turn = turn
+            .or_else(|| self.matcher.give_turn(priority, task::terms(task)))
+            .unwrap_or_else(|| turns::by_age(task));
         Some(Position {
             priority,
             turn,
@@ -228,12 +228,12 @@ impl State {
         }
     }
 
-    /// Whether a stored task needs a new position: an earlier release stored it, or keys have
-    /// begun or ceased to take turns.
+    /// Whether a stored task needs a new position: an earlier release stored it, or its turn is
+    /// not of the kind that the queue uses now.
     pub(super) fn is_out_of_order(&self, position: Position) -> bool {
-        let has_turn = position.turn != 0;
         self.backlog.is_ordered
-            && (position.is_unordered() || has_turn != self.matcher.turns.is_some())
+            && (position.is_unordered()
+                || turns::is_fair(position.turn) != self.matcher.turns.is_some())
     }
 
     /// Takes a task whose append has returned.

@@ -8,13 +8,17 @@ use super::State;
 use crate::{
     matcher::Place,
     task::{Fate, Origin, Waiting},
+    turns,
 };
 
 impl State {
     /// Puts a task in line for a poller.
     pub(super) fn line_up(&mut self, task: Waiting) -> Place {
         self.advance_turns(task.priority());
-        self.matcher.add_task(task.priority(), task, Waiting::terms)
+        let fair_turn = self.matcher.give_turn(task.priority(), task.terms());
+        let turn = fair_turn.unwrap_or_else(|| turns::by_age(&task.request));
+        self.matcher
+            .add_task_at(task.priority(), turn, task, Waiting::terms)
     }
 
     /// Whether the pollers need longer than `duration` for the stored tasks in memory.

@@ -6,7 +6,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
-    time::Duration,
 };
 
 use proto_ids::RangeId;
@@ -15,21 +14,15 @@ use schema_store::{
     StoreError,
     task_queue::{Position, TaskQueueStore},
 };
-use tokio::time::Instant;
 
 use super::{
     Queue,
     heads::{PAGE, Page},
 };
-use crate::{
-    matcher::Place,
-    task::{self, Origin},
-};
+use crate::task;
 
 /// Tasks in one deletion at most.
 const DELETE_BATCH: usize = 1_000;
-/// How often the first tasks of a queue without workers are checked with history.
-const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The right to read the backlog in the background; one at a time.
 pub(crate) struct Reading(Arc<Queue>);
@@ -59,9 +52,9 @@ impl Queue {
     pub(crate) fn take_position(
         &self,
         task: &AddTaskRequest,
-        held_at: Option<Place>,
+        turn: Option<i64>,
     ) -> Option<Position> {
-        self.state.lock().take_position(task, held_at)
+        self.state.lock().take_position(task, turn)
     }
 
     /// Takes a task that became durable.
@@ -176,23 +169,6 @@ impl Queue {
             }
         }
         Ok(())
-    }
-
-    /// Whether stored tasks wait, and were not checked recently.
-    pub(crate) fn is_check_due(&self) -> bool {
-        let state = self.state.lock();
-        !state.backlog.is_empty() && CHECK_INTERVAL <= state.checked_at.elapsed()
-    }
-
-    /// Returns the first stored task of each priority, and postpones the next check.
-    pub(crate) fn tasks_to_check(&self) -> Vec<(Position, AddTaskRequest)> {
-        let mut state = self.state.lock();
-        state.checked_at = Instant::now();
-        let stored = state.matcher.heads().filter_map(|task| match task.origin {
-            Origin::Backlog(position) if !state.closed => Some((position, task.request.clone())),
-            _ => None,
-        });
-        stored.collect()
     }
 
     async fn read_page(

@@ -71,7 +71,11 @@ impl Queue {
         if scan.is_running {
             return None;
         }
-        let needs_reorder = std::mem::take(&mut self.state.lock().backlog.needs_reorder);
+        let mut state = self.state.lock();
+        // Tasks would get their turns before older ones that are still on their way.
+        let needs_reorder =
+            !state.is_inheriting() && std::mem::take(&mut state.backlog.needs_reorder);
+        drop(state);
         let rerouted = route.and_then(|route| match scan.route.replace(route.clone()) {
             Some(old) if Arc::ptr_eq(&old, &route) || old == route => None,
             Some(old) if old.has_same_targets(&route) => Some(ScanScope::OwnBacklog),

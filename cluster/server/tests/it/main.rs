@@ -7,6 +7,7 @@ mod attributes;
 mod audit;
 mod authorization;
 mod authorizer;
+mod backlogs;
 mod batches;
 mod calls;
 mod cluster;

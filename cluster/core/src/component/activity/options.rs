@@ -205,7 +205,7 @@ pub(crate) fn snake_case(path: &str) -> String {
 }
 
 /// Compares like `==`, except that a NaN weight equals itself.
-pub(crate) fn is_same_priority(a: Option<&Priority>, b: Option<&Priority>) -> bool {
+pub fn is_same_priority(a: Option<&Priority>, b: Option<&Priority>) -> bool {
     let is_nan = |p: &Priority| p.fairness_weight.is_nan();
     match a.zip(b) {
         Some((a, b)) if is_nan(a) && is_nan(b) => {

@@ -37,6 +37,7 @@ pub async fn dispatch(
     let request = match shard.unconfirmed().read(&task.run, look).await {
         Ok(Some(request)) => AddTaskRequest {
             range_id: shard.range().get(),
+            inherited_at_version: deps.inherited_at_version(task),
             ..request
         },
         Ok(None) => return Outcome::Done,

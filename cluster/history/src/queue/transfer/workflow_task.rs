@@ -52,6 +52,7 @@ pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> 
     };
     let mut request = wanted.request;
     request.range_id = shard.range().get();
+    request.inherited_at_version = deps.inherited_at_version(task);
     if wanted.sticky {
         match deps.matching.add_workflow_task(request.clone()).await {
             Ok(_) => return Outcome::Done,
