@@ -42,6 +42,8 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &sender::TIERED,
     &sender::MULTIPLE_BATCHES,
     &sender::BATCH_INTERVAL,
+    &sender::COLLECTION_MIN_RATE,
+    &sender::COLLECTION_WINDOW,
     &sender::BY_STATE,
     &sender::STUCK_AFTER,
     &recovery::peer_check::TIMEOUT,

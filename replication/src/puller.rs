@@ -20,11 +20,13 @@ use tracing::Instrument;
 use crate::metrics::Received;
 
 mod applying;
+mod collecting;
 mod confirmations;
 mod connection;
 mod context;
 mod dead_letters;
 mod failing;
+mod joining;
 mod lanes;
 mod received;
 mod reconnects;

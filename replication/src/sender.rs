@@ -30,6 +30,7 @@ mod aside;
 mod batch;
 mod behind;
 pub(crate) mod by_state;
+pub(crate) mod collection;
 mod held;
 mod hydrate;
 mod lane;
@@ -49,8 +50,9 @@ pub(crate) use held::HeldTask;
 pub use held::HeldTasks;
 pub use peer::{Inbound, Outbound, Peer};
 pub use settings::{
-    ACK_EVERY, BATCH_INTERVAL, BY_STATE, IDLE_MESSAGE_EVERY, LOW_TASKS_PER_SECOND,
-    MULTIPLE_BATCHES, STUCK_AFTER, TASKS_PER_SECOND, TIERED,
+    ACK_EVERY, BATCH_INTERVAL, BY_STATE, COLLECTION_MIN_RATE, COLLECTION_WINDOW,
+    IDLE_MESSAGE_EVERY, LOW_TASKS_PER_SECOND, MULTIPLE_BATCHES, STUCK_AFTER, TASKS_PER_SECOND,
+    TIERED,
 };
 pub use shard::ShardSource;
 pub use source::{ReaderId, SourceError, TaskSource};
@@ -72,6 +74,7 @@ struct SenderInner {
     meters: Sending,
     tasks: Tasks,
     batch_timer: Arc<batch::BatchTimer>,
+    collection: Arc<collection::Collection>,
     /// By own shard.
     open: Mutex<HashMap<ShardId, HashMap<StreamKey, Open>>>,
 }
@@ -106,6 +109,7 @@ impl Senders {
             meters: Sending::new(metrics),
             tasks: tasks.child("replication-senders"),
             batch_timer: Arc::default(),
+            collection: Arc::default(),
             open: Mutex::default(),
         }))
     }
@@ -130,6 +134,7 @@ impl Senders {
             clusters: self.0.clusters.clone(),
             meters: self.0.meters.clone(),
             batch_timer: self.0.batch_timer.clone(),
+            collection: self.0.collection.clone(),
             lanes: lane::Lane::all(&self.0.settings),
             confirmed_versions: Mutex::default(),
         };
@@ -161,6 +166,11 @@ impl Senders {
         let of_shard = open.get(&shard).into_iter().flatten();
         let of_cluster = of_shard.filter(|(_, open)| open.peer == *cluster);
         of_cluster.map(|(key, _)| key.client.shard).collect()
+    }
+
+    /// Makes receivers apply each task at once, for long enough to switch over.
+    pub(crate) async fn suspend_collection(&self) {
+        self.0.collection.suspend().await;
     }
 
     /// Ends the streams of a shard, which this host has lost.

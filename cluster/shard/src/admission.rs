@@ -30,6 +30,21 @@ impl Shard {
         mut namespace: Arc<Namespace>,
     ) -> Result<Arc<Namespace>, TxnError<E>> {
         let host = &self.0.host;
+        loop {
+            namespace = self.require_write_right(namespace).await?;
+            let Some(until) = host.collected.expected_until(&namespace) else {
+                return Ok(namespace);
+            };
+            Box::pin(tokio::time::sleep_until(until)).await;
+            namespace = host.namespace(&namespace.id).await?;
+        }
+    }
+
+    async fn require_write_right<E>(
+        &self,
+        mut namespace: Arc<Namespace>,
+    ) -> Result<Arc<Namespace>, TxnError<E>> {
+        let host = &self.0.host;
         match self.write_right(&namespace) {
             WriteRight::Granted => return Ok(namespace),
             WriteRight::AwaitingStandby => {}

@@ -10,7 +10,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
-use proto_ids::{NamespaceId, ShardId, TaskId};
+use proto_ids::{FailoverVersion, NamespaceId, ShardId, TaskId};
 use tokio::time::Instant;
 
 use crate::{controller::Shards, error::ShardError, shard::Shard};
@@ -67,6 +67,11 @@ impl Shards {
         self.host().deps.registry.catch_up().await?;
         store_all_of(shards, None, until).await?;
         self.still_owned(shards).await
+    }
+
+    /// Notes that a replication task of this version was applied after its puller had delayed it.
+    pub fn note_collected(&self, namespace_id: &NamespaceId, version: FailoverVersion) {
+        self.host().collected.note(namespace_id, version);
     }
 
     /// Waits until the standby of a synchronous namespace has confirmed every write that the shard

@@ -18,8 +18,8 @@ use proto_ids::{ClusterName, NamespaceId, RangeId, RunKey, ShardId, Timestamp, m
 use schema_store::Store;
 
 use crate::{
-    background::Background, barriers::Frozen, commit_times::CommitTimes, error::TxnError,
-    gate::Gate, limits::NamespaceLimits, metrics::Meters, options::ShardsOptions,
+    background::Background, barriers::Frozen, collected::CollectedTasks, commit_times::CommitTimes,
+    error::TxnError, gate::Gate, limits::NamespaceLimits, metrics::Meters, options::ShardsOptions,
     rejections::Rejections,
 };
 
@@ -63,6 +63,7 @@ pub(crate) struct Host {
     /// Namespaces frozen by an explicit barrier.
     pub(crate) frozen: Frozen,
     pub(crate) gate: Gate,
+    pub(crate) collected: CollectedTasks,
     pub(crate) rejections: Mutex<Rejections>,
     pub(crate) commit_times: Mutex<CommitTimes>,
     /// The visibility writers whose rows are being written or retried.
@@ -97,6 +98,7 @@ impl Host {
             background: Background::new(),
             frozen: Frozen::default(),
             gate: Gate::default(),
+            collected: CollectedTasks::default(),
             rejections: Mutex::default(),
             commit_times: Mutex::default(),
             unwritten_rows: Default::default(),

@@ -28,6 +28,7 @@ mod cache;
 mod change_log;
 mod changes;
 mod checksum;
+mod collected;
 mod commit;
 mod commit_times;
 mod confirmation;

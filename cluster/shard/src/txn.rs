@@ -309,10 +309,13 @@ impl Txn {
         Ok(())
     }
 
-    /// Takes back what was staged for workers and timers of a run that has closed since.
-    pub fn drop_tasks_of_open(&mut self, run_id: &RunId) {
-        let own = self.staged.iter_mut().filter(|s| s.run_id == *run_id);
-        own.for_each(Staged::drop_tasks_of_open);
+    /// Takes back the staged tasks that the run's later batches have made obsolete.
+    pub fn drop_obsolete_tasks(&mut self, run_id: &RunId) {
+        let mut runs = self.locked.cached.runs.iter().map(|s| &s.mutable_state);
+        if let Some(run) = runs.find(|run| run.key.run_id == *run_id) {
+            let own = self.staged.iter_mut().filter(|s| s.run_id == *run_id);
+            own.for_each(|staged| staged.drop_obsolete_tasks(run));
+        }
     }
 
     /// Stages the removal of a loaded run; the current pointer goes with it when it names this run, and its

@@ -121,9 +121,7 @@ pub(super) async fn absorb(
     let run_id = &work.key.run_id;
     let run = txn.peek(run_id).await?;
     absorbed.is_displaced = run.is_some_and(MutableState::is_displaced);
-    if run.is_some_and(|run| !run.is_running()) {
-        txn.drop_tasks_of_open(run_id);
-    }
+    txn.drop_obsolete_tasks(run_id);
     if txn
         .peek(run_id)
         .await?

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use proto_ids::maps::HashMap;
-use replication_peer::wire;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -27,6 +26,7 @@ pub(super) struct Applying<'a> {
     /// Further attempts with their pauses, and dead letters that are being written.
     later: FuturesUnordered<Step<'a>>,
     failing: HashMap<WorkflowKey, Failing>,
+    collected: usize,
     /// Attempts so far.
     begun: u64,
     /// The highest number of an attempt that succeeded.
@@ -49,6 +49,7 @@ impl<'a> Applying<'a> {
             first_attempts: FuturesUnordered::new(),
             later: FuturesUnordered::new(),
             failing: HashMap::default(),
+            collected: 0,
             begun: 0,
             succeeded: 0,
         }
@@ -59,10 +60,14 @@ impl<'a> Applying<'a> {
         self.queue.len()
     }
 
-    pub fn push(&mut self, waiting: Waiting) {
-        let run = wire::run_key(&waiting.task);
-        self.queue
-            .push((run.namespace_id, run.workflow_id), waiting);
+    /// Whether a task that was delayed here is still not done.
+    pub fn has_collected(&self) -> bool {
+        0 < self.collected
+    }
+
+    pub fn push(&mut self, key: WorkflowKey, waiting: Waiting) {
+        self.collected += usize::from(waiting.was_collected);
+        self.queue.push(key, waiting);
     }
 
     /// Works until a task is applied or safe among the dead letters; none when all are. Dropping the future loses nothing.
@@ -96,6 +101,7 @@ impl<'a> Applying<'a> {
                 .lock()
                 .forget(waiting.task.source_task_id);
             self.queue.finish(&key);
+            self.collected -= usize::from(waiting.was_collected);
             return Some(waiting);
         }
     }

@@ -29,6 +29,7 @@ use tonic::{Status, metadata::MetadataMap};
 use super::{
     Lanes,
     applying::Applying,
+    collecting::Collecting,
     confirmations::{Confirmations, Urgency},
     received,
     settings::{LIFETIME, OUTSTANDING_MAX},
@@ -50,12 +51,14 @@ const MISSED_MESSAGES_MAX: u32 = 3;
 pub(super) struct Connection<'a> {
     stream: &'a PullStream,
     lanes: Lanes,
+    collecting: Collecting,
     applying: Applying<'a>,
     confirmations: Confirmations<'a>,
     /// Boxed, because even an idle channel has room for 32 messages.
     acks: mpsc::Sender<Box<StreamWorkflowReplicationMessagesRequest>>,
     acked: Option<SyncReplicationState>,
     acked_at: Instant,
+    has_applied_since_ack: bool,
 }
 
 impl PullStream {
@@ -118,17 +121,37 @@ impl<'a> Connection<'a> {
         Self {
             stream,
             lanes: Lanes::default(),
+            collecting: Collecting::default(),
             applying: Applying::new(stream),
             confirmations: Confirmations::new(stream),
             acks,
             acked: None,
             acked_at: Instant::now(),
+            has_applied_since_ack: false,
         }
     }
 
     pub async fn work(
         mut self,
         mut messages: Messages,
+        options: Options,
+    ) -> Result<std::convert::Infallible, Ended> {
+        let Err(ended) = self.pull(&mut messages, options).await;
+        self.collecting.release_all(&mut self.applying);
+        if matches!(ended, Ended::Recycled) {
+            return Err(Box::pin(self.recycle(messages)).await);
+        }
+        // The sender may have died, and then these tasks are the only copy of their events.
+        let store_collected = async {
+            while self.applying.has_collected() && self.applying.next_done().await.is_some() {}
+        };
+        let _ = tokio::time::timeout(DRAINS_WITHIN, store_collected).await;
+        Err(ended)
+    }
+
+    async fn pull(
+        &mut self,
+        messages: &mut Messages,
         options: Options,
     ) -> Result<std::convert::Infallible, Ended> {
         let settings = &self.stream.deps.settings;
@@ -142,10 +165,12 @@ impl<'a> Connection<'a> {
             let is_urgent = self.confirmations.urgency(&self.lanes) == Urgency::Now;
             let lifetime = settings.get(&LIFETIME);
             if !lifetime.is_zero() && opened.elapsed() >= lifetime {
-                drop(acks);
-                return Err(Box::pin(self.recycle(messages)).await);
+                return Err(Ended::Recycled);
             }
             let has_room = self.lanes.has_room(settings.get(&OUTSTANDING_MAX));
+            if !has_room {
+                self.collecting.release_all(&mut self.applying);
+            }
             let silence = self.stream.silence_max();
             let prompt = self.prompt_ack_at();
             // Acknowledgements first: messages that keep coming do not hold them up.
@@ -153,16 +178,19 @@ impl<'a> Connection<'a> {
                 biased;
                 _ = tick.tick() => {
                     if Options::current(&self.stream.deps, &self.stream.cluster) != options {
-                        drop(acks);
-                        return Err(Box::pin(self.recycle(messages)).await);
+                        return Err(Ended::Recycled);
                     }
                     self.ack()?;
-                    if self.applying.len() == 0 {
+                    if self.pending() == 0 {
                         tick.reset_at(self.stream.transport.next_beat(tick.period() * IDLE_ACK_PERIODS));
                     }
                 }
                 () = sleep_until(prompt) => self.ack()?,
-                Some(done) = self.applying.next_done() => self.finish(&done),
+                () = sleep_until(self.collecting.next_due()) => self.collecting.release_due(&mut self.applying),
+                Some(done) = self.applying.next_done() => {
+                    self.finish(&done);
+                    self.has_applied_since_ack = true;
+                }
                 message = messages.try_next(), if has_room => {
                     heard = Instant::now();
                     if let Some(message) = message?.ok_or(Ended::Closed)?.messages {
@@ -172,7 +200,8 @@ impl<'a> Connection<'a> {
                 // After the tasks that are done, so that one confirmation covers them all.
                 () = has_capacity(&acks), if is_urgent => self.ack()?,
                 () = self.confirmations.loaded() => {}
-                Ok(()) = namespaces.changed() => {}
+                // This cluster may have become active, and then its writes wait for these tasks.
+                Ok(()) = namespaces.changed() => self.collecting.release_all(&mut self.applying),
                 () = tokio::time::sleep_until(heard + silence), if has_room => {
                     return Err(Ended::Silent);
                 }
@@ -217,12 +246,19 @@ impl<'a> Connection<'a> {
             if mutant::is(Mutant::AckBeforeDurable) {
                 self.lanes.finish(lane, TaskId::new(task.source_task_id));
             }
-            self.applying.push(Waiting {
+            let waiting = Waiting {
                 lane,
                 task: Box::new(task),
                 undecoded,
                 is_dead_letter: false,
-            });
+                was_collected: false,
+            };
+            if let Some(joined) = self
+                .collecting
+                .push(self.stream, waiting, &mut self.applying)
+            {
+                self.finish(&joined);
+            }
         }
         Ok(())
     }
@@ -235,7 +271,13 @@ impl<'a> Connection<'a> {
 
     /// When progress that was not acknowledged yet has to be.
     fn prompt_ack_at(&self) -> Option<Instant> {
-        let has_progress = self.standing() != self.acked
+        // The arrival of a task also moves the watermark, up to that task. Its end follows soon, and
+        // one acknowledgement covers both, unless the sender has to pause.
+        let outstanding_max = self.stream.deps.settings.get(&OUTSTANDING_MAX);
+        let can_wait = self.acked.is_some()
+            && !self.has_applied_since_ack
+            && (1..=outstanding_max).contains(&self.pending());
+        let has_progress = (self.standing() != self.acked && !can_wait)
             || self.confirmations.urgency(&self.lanes) != Urgency::None;
         has_progress.then(|| self.acked_at + PROMPT_ACK_EVERY)
     }
@@ -262,6 +304,7 @@ impl<'a> Connection<'a> {
         match self.acks.try_send(Box::new(request)) {
             Ok(()) => {
                 self.acked = Some(state);
+                self.has_applied_since_ack = false;
                 self.confirmations.sent(has_confirmation);
             }
             // The connection is slow; the next acknowledgement says the same and more.
@@ -277,7 +320,11 @@ impl<'a> Connection<'a> {
         status.low = self.lanes.low_mark();
         status.high = self.lanes.high_mark();
         status.connected = status.high.is_some();
-        status.pending = self.applying.len();
+        status.pending = self.pending();
+    }
+
+    fn pending(&self) -> usize {
+        self.collecting.len() + self.applying.len()
     }
 }
 

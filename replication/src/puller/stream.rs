@@ -82,6 +82,15 @@ pub(super) struct Waiting {
     pub undecoded: Option<Undecoded>,
     /// Set once the task is in the dead-letter queue.
     pub is_dead_letter: bool,
+    /// Set once the task is delayed for the next events of its run.
+    pub was_collected: bool,
+}
+
+impl Waiting {
+    pub fn workflow(&self) -> WorkflowKey {
+        let run = wire::run_key(&self.task);
+        (run.namespace_id, run.workflow_id)
+    }
 }
 
 impl PullStream {
@@ -93,7 +102,7 @@ impl PullStream {
             )));
         }
         let task = &waiting.task;
-        let answer = self.apply(task).await;
+        let answer = self.apply(waiting).await;
         if let Err(status) = &answer {
             let (run, status) = (wire::run_key(task), summary(status));
             let (remote_cluster, task) = (&self.cluster, task.source_task_id);
@@ -114,13 +123,14 @@ impl PullStream {
         Ok(())
     }
 
-    async fn apply(&self, task: &ReplicationTask) -> Result<ApplyResponse, Status> {
+    async fn apply(&self, waiting: &Waiting) -> Result<ApplyResponse, Status> {
         let mut request = Request::new(ApplyRequest {
             shard_id: self.key.client.shard.get(),
             source_cluster: self.cluster.to_string(),
             source_shard_id: self.key.server.shard.get(),
-            task: Some(task.clone()),
+            task: Some((*waiting.task).clone()),
             replay: false,
+            was_collected: waiting.was_collected,
         });
         let timeout = self.deps.settings.get(&APPLY_TIMEOUT);
         request.set_timeout(timeout);

@@ -279,6 +279,7 @@ async fn history(
         events_batches: blobs,
         run_state: Checkpoint::attach(checkpoint(history, last, digest), run_state),
         new_run_state: new_run_state.flatten(),
+        collection_window: None,
     };
     Ok(Some((
         ReplicationTaskType::HistoryV2Task,

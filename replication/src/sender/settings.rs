@@ -53,6 +53,20 @@ pub static BATCH_INTERVAL: Key<Duration> = Key::new(
     "Minimum interval between batches of replication tasks from one host to Meridian clusters. It saves CPU and bytes, and adds up to this much lag under load. 0 sends tasks at once; the maximum is 1s.",
 );
 
+/// How long a receiver may wait for more events of a run.
+pub static COLLECTION_WINDOW: Key<Duration> = Key::new(
+    "history.replicationCollectionWindow",
+    Duration::from_millis(250),
+    "How long a Meridian standby may keep the events of an asynchronous namespace in memory, to store several steps of a run in one transaction. The sender's value applies. It saves the standby CPU and rows, and adds up to this much lag. 0 turns it off; the maximum is 1s.",
+);
+
+/// The load from which that window applies.
+pub static COLLECTION_MIN_RATE: Key<usize> = Key::new(
+    "history.replicationCollectionMinRate",
+    50,
+    "Replication tasks per second that a host must send before history.replicationCollectionWindow applies. 0 means always.",
+);
+
 /// Whether state is sent.
 pub static BY_STATE: Key<bool> = Key::new(
     "history.enableTransitionHistory",

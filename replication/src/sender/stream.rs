@@ -28,6 +28,7 @@ use super::{
     ReaderId, SourceError, TaskSource,
     batch::{Batch, BatchTimer},
     behind::Behind,
+    collection::Collection,
     hydrate,
     lane::Lane,
     merge::merge,
@@ -66,6 +67,7 @@ pub(super) struct SendStream {
     pub clusters: Clusters,
     pub meters: Sending,
     pub batch_timer: Arc<BatchTimer>,
+    pub collection: Arc<Collection>,
     pub lanes: Vec<Lane>,
     /// The synchronous namespaces that the client confirms on this stream.
     pub confirmed_versions: Mutex<Arc<BTreeMap<NamespaceId, FailoverVersion>>>,
@@ -279,7 +281,8 @@ impl SendStream {
             (rows.iter()).rfind(|row| confirmed.contains_key(&row.run.namespace_id));
         let last_confirmed = last_confirmed.map(|row| row.task_id);
         rows.retain(|row| sent.lane.carries(row) && self.is_for_client(row));
-        if self.settings.get(&MULTIPLE_BATCHES) && !self.peer.is_temporal {
+        let joins_batches = self.settings.get(&MULTIPLE_BATCHES) && !self.peer.is_temporal;
+        if joins_batches {
             rows = merge(rows);
         }
         let mut left = rows.as_slice();
@@ -297,6 +300,9 @@ impl SendStream {
                     Err(end) => return self.flush(sent, &mut batch).await.and(Err(end)),
                 };
                 task.set_priority(sent.lane.priority);
+                if joins_batches && !confirmed.contains_key(&row.run.namespace_id) {
+                    self.collection.offer(&mut task, &self.settings);
+                }
                 if self.peer.is_temporal || !batch.has_room_for(&task) {
                     self.flush(sent, &mut batch).await?;
                 }

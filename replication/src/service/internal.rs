@@ -40,7 +40,15 @@ impl ReplicationApplyService for ReplicationHost {
     ) -> Result<Response<ApplyResponse>, Status> {
         let request = request.into_inner();
         let key = request.task.as_ref().map(wire::run_key).unwrap_or_default();
+        let collected = request.task.as_ref().filter(|_| request.was_collected);
+        let collected_version =
+            collected.and_then(|task| Some(task.raw_task_info.as_ref()?.version));
         let mut response = self.applier.apply(request).await?;
+        if let Some(version) = collected_version {
+            self.deps
+                .shards
+                .note_collected(&key.namespace_id, version.into());
+        }
         // Read afterwards: if this is still the source's version, every later version builds on the task.
         let namespace = self.deps.registry.by_id(&key.namespace_id);
         response.failover_version = namespace.map_or(0, |n| n.failover_version.get());
@@ -185,6 +193,7 @@ impl ReplicationApplyService for ReplicationHost {
         };
         frozen.push(first.clone());
         if request.probe {
+            self.senders.suspend_collection().await;
             let probed = shards.freeze_probe(&frozen, until).await;
             probed.map_err(status::shard)?;
             return Ok(Response::new(response));

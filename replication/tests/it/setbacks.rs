@@ -242,6 +242,7 @@ fn forged(namespace_id: &str, version: i64) -> ApplyRequest {
             ..Default::default()
         }),
         replay: false,
+        was_collected: false,
     }
 }
 

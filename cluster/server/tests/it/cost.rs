@@ -165,6 +165,35 @@ async fn a_workflow_with_one_activity() {
 }
 
 #[tokio::test]
+async fn a_busy_standby_stores_a_short_workflow_once() {
+    simulate();
+    let folder = tempfile::tempdir().unwrap();
+    let always = crate::cluster::settings(
+        folder.path(),
+        &[("history.replicationCollectionMinRate", "0")],
+    );
+    let west = start_with_worker("west", |config| config.dynamic = always).await;
+    let east = start_with_worker("east", |_| ()).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    sleep(Duration::from_secs(10)).await;
+
+    run_workflow(&west, "a", Duration::from_millis(50)).await;
+    sleep(SETTLED).await;
+
+    let once = Cost {
+        transactions: 1,
+        history_rows: 1,
+        outbox_rows: 1,
+        timer_rows: 1,
+        visibility_rows: 1,
+        task_attempts: 1,
+    };
+    assert_eq!(cost(&east), once);
+}
+
+#[tokio::test]
 async fn the_timeouts_of_finished_tasks_leave_memory_before_they_are_due() {
     simulate();
     let west = start_with_worker("west", |_| ()).await;

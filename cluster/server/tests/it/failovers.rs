@@ -2,6 +2,7 @@
 
 mod automatic;
 mod clients;
+mod collection;
 mod many;
 mod operations;
 mod pause;

@@ -1,6 +1,6 @@
 //! What a transaction writes to one run, until it is submitted.
 
-use cluster_core::{BranchToken, Delta, Durability, EventBatch, Task, TaskKind};
+use cluster_core::{BranchToken, Delta, Durability, EventBatch, MutableState, Task, TaskKind};
 use cluster_shard_state::Rescheduled;
 use proto_ids::RunId;
 use proto_messages::{Wire, temporal::api::history::v1::History};
@@ -41,21 +41,31 @@ impl Staged {
         !self.rescheduled.is_empty() && self.tasks.is_empty() && !is_written && !is_current
     }
 
-    /// Takes back the tasks that only an open run needs: each would be stored, and load the run only to find nothing to do.
-    pub(super) fn drop_tasks_of_open(&mut self) {
+    /// Takes back the tasks of what has ended in `run`: each would be stored, and load the run only to find nothing to do.
+    pub(super) fn drop_obsolete_tasks(&mut self, run: &MutableState) {
         use TaskKind::{
             Activity, ActivityTimeout, RunTimeout, UserTimer, WorkflowTask, WorkflowTaskTimeout,
         };
-        self.tasks.retain(|task| {
-            !matches!(
-                task.kind,
-                WorkflowTask { .. }
-                    | WorkflowTaskTimeout { .. }
-                    | Activity { .. }
-                    | ActivityTimeout { .. }
-                    | UserTimer { .. }
-                    | RunTimeout
-            )
+        let workflow_task = run.execution_info.workflow_task.as_ref();
+        self.tasks.retain(|task| match &task.kind {
+            WorkflowTask {
+                scheduled_event_id, ..
+            }
+            | WorkflowTaskTimeout {
+                scheduled_event_id, ..
+            } => {
+                run.is_running()
+                    && workflow_task
+                        .is_some_and(|task| task.scheduled_event_id == *scheduled_event_id)
+            }
+            Activity {
+                scheduled_event_id, ..
+            }
+            | ActivityTimeout {
+                scheduled_event_id, ..
+            } => run.is_running() && run.activities.contains_key(scheduled_event_id),
+            UserTimer { .. } | RunTimeout => run.is_running(),
+            _ => true,
         });
     }
 }

@@ -80,6 +80,7 @@ impl ReplicationDlq {
                             source_shard_id: entry.source_shard_id,
                             task,
                             replay: true,
+                            was_collected: false,
                         };
                         client.apply(request).await.map(|_| ())
                     }

@@ -65,6 +65,8 @@ impl Handover {
         self.judge(&evidence)?;
         self.compare(&mut evidence).await?;
         self.judge(&evidence)?;
+        // This also stops the target from collecting batches, which would add to the lag and the pause.
+        self.rehearse_freeze().await?;
         let streams = self.measure_lag().await?;
         let lag = streams.lag;
         evidence.streams = Ok(streams);
