@@ -235,15 +235,17 @@ AS $function$
 DECLARE
     broken TEXT;
 BEGIN
-    PERFORM 1 FROM shard WHERE shard_id = ANY (fence_shard) ORDER BY shard_id FOR NO KEY UPDATE;
+    -- Locks the shards in the order of their ids: OFFSET keeps the condition above the sort. A read
+    -- that has waited for its lock returns the range that the lock's holder stored.
     SELECT string_agg(f.shard_id::TEXT, ',') INTO broken
-        FROM unnest(fence_shard, fence_range) AS f (shard_id, range_id)
-        LEFT JOIN shard AS s ON s.shard_id = f.shard_id
-        WHERE s.range_id IS DISTINCT FROM f.range_id;
+        FROM (SELECT * FROM unnest(fence_shard, fence_range) AS f (shard_id, range_id) ORDER BY shard_id OFFSET 0) AS f
+        WHERE f.range_id IS DISTINCT FROM
+            (SELECT s.range_id FROM shard AS s WHERE s.shard_id = f.shard_id FOR NO KEY UPDATE);
     IF broken IS NOT NULL THEN
         RAISE EXCEPTION USING ERRCODE = 'MD001', MESSAGE = broken;
     END IF;
 
+    -- A statement of its own, so that its snapshot has the commits that held the locks before.
     SELECT string_agg(g.position::TEXT, ',') INTO broken FROM (
         SELECT g.position
             FROM unnest(guard_shard, guard_namespace, guard_workflow, guard_run, guard_version, guard_update)
@@ -287,7 +289,7 @@ BEGIN
             ON CONFLICT (shard_id, namespace_id, workflow_id, run_id) DO UPDATE
                 SET version = excluded.version, hot = excluded.hot, start = coalesce(excluded.start, r.start);
     END IF;
-    IF cardinality(item_shard) > 0 THEN
+    IF num_nulls(VARIADIC item_value) > 0 THEN
         -- A null value deletes.
         DELETE FROM run_item WHERE ctid = ANY (ARRAY(
             SELECT stored.ctid
@@ -297,6 +299,8 @@ BEGIN
                 WHERE i.shard_id = d.shard_id AND i.namespace_id = d.namespace_id
                     AND i.workflow_id = d.workflow_id AND i.run_id = d.run_id AND i.kind = d.kind AND i.id = d.id OFFSET 0) AS stored
             WHERE d.value IS NULL));
+    END IF;
+    IF num_nonnulls(VARIADIC item_value) > 0 THEN
         INSERT INTO run_item (shard_id, namespace_id, workflow_id, run_id, kind, id, value)
             SELECT * FROM unnest(item_shard, item_namespace, item_workflow, item_run, item_kind, item_id, item_value)
                 AS p (shard_id, namespace_id, workflow_id, run_id, kind, id, value)
@@ -304,7 +308,7 @@ BEGIN
             ON CONFLICT (shard_id, namespace_id, workflow_id, run_id, kind, id) DO UPDATE
                 SET value = excluded.value;
     END IF;
-    IF cardinality(current_shard) > 0 THEN
+    IF num_nulls(VARIADIC current_run_id) > 0 THEN
         -- A null run removes the pointer.
         DELETE FROM current_run WHERE ctid = ANY (ARRAY(
             SELECT stored.ctid
@@ -314,6 +318,8 @@ BEGIN
                 WHERE c.shard_id = d.shard_id AND c.namespace_id = d.namespace_id
                     AND c.workflow_id = d.workflow_id OFFSET 0) AS stored
             WHERE d.run_id IS NULL));
+    END IF;
+    IF num_nonnulls(VARIADIC current_run_id) > 0 THEN
         INSERT INTO current_run (shard_id, namespace_id, workflow_id, run_id, request_id, status,
                 last_write_version, start_time, first_run_id)
             SELECT * FROM unnest(current_shard, current_namespace, current_workflow, current_run_id,

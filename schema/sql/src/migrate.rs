@@ -102,6 +102,7 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     15 "0015_keyed_commits" V3,
     16 "0016_backlog_order" V3,
     17 "0017_bounded_trims" V3,
+    18 "0018_single_fence" V3,
 );
 
 /// MySQL. It has no transactional DDL, so every statement of a step must be repeatable.

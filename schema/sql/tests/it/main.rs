@@ -4,6 +4,7 @@ mod connections;
 mod crash;
 mod cutter;
 mod earlier_rows;
+mod fences;
 mod mysql;
 mod pooler;
 mod postgres;

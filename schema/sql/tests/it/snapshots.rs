@@ -48,7 +48,7 @@ pub(crate) async fn commit_churn(store: &Store, fences: [Fence; 2], seqs: Range<
     }
 }
 
-async fn start() -> Option<(Server, Store)> {
+pub(crate) async fn start() -> Option<(Server, Store)> {
     let server = Server::start_with(|_| vec!["autovacuum=off".into()]).await?;
     server.run("postgres", "CREATE DATABASE db").await;
     let mut options = server.options("db");
