@@ -44,6 +44,7 @@ mod handover;
 mod history;
 mod host;
 mod large_batch;
+mod late_rows;
 mod limits;
 mod metrics;
 mod notify;

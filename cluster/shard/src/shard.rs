@@ -31,6 +31,7 @@ use crate::{
     error::ShardError,
     event_cache::EventCache,
     host::Host,
+    late_rows::LateRows,
     notify::Watchers,
     opaque::Opaque,
     queues::Queues,
@@ -69,6 +70,7 @@ pub(crate) struct ShardInner {
     pub(crate) tombstones: tokio::sync::Mutex<TombstonesRead>,
     pub(crate) event_cache: EventCache,
     pub(crate) damaged_runs: DamagedRuns,
+    pub(crate) late_rows: LateRows,
     /// Runs whose tasks have to be generated again.
     pub(crate) regenerations: Mutex<Regenerations<Arc<Entry>>>,
     /// Entries with write-behind state.
@@ -138,6 +140,7 @@ impl Shard {
                 tombstones: Default::default(),
                 event_cache: EventCache::default(),
                 damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),
+                late_rows: LateRows::new(range),
                 regenerations: Mutex::default(),
                 write_behind: Mutex::default(),
                 spilled_tasks: AtomicI64::new(0),

@@ -147,6 +147,11 @@ pub(super) async fn removals_have_versions(store: Store) {
         run_id: "a".into(),
         version,
     };
+    let purge = |version| VisibilityWrite::Purge {
+        namespace_id: "ns".into(),
+        run_id: "a".into(),
+        version,
+    };
     let steps = [
         (delete(2), "", "removed before it comes"),
         (put(1), "", "too late"),
@@ -157,6 +162,11 @@ pub(super) async fn removals_have_versions(store: Store) {
         (delete(3), "", "delivered again"),
         (put(5), "", "an older removal changes nothing"),
         (put(6), "a", "the run came back"),
+        (purge(5), "a", "a purge that is too late"),
+        (purge(6), "", "a purge wins over its own version"),
+        (delete(8), "", "removed again"),
+        (purge(9), "", "purged again"),
+        (put(7), "", "a purge keeps an existing tombstone"),
     ];
     for (write, wanted, why) in steps {
         let written = store.visibility.visibility_write(vec![write]).await;

@@ -99,7 +99,7 @@ impl VisibilityStore for Elasticsearch {
 
         let added = writes
             .iter()
-            .filter(|write| matches!(write, VisibilityWrite::Delete { .. }))
+            .filter(|write| !matches!(write, VisibilityWrite::Put(_)))
             .count();
         let deletions = self.deletions_since_sweep.fetch_add(added, Relaxed) + added;
         if SWEEP_AFTER_DELETIONS <= deletions {

@@ -38,7 +38,13 @@ impl Action {
                     json!({ "_id": id, "version": record.version, "version_type": "external" });
                 Self::index(&target, &document::encode(record))
             }
+            // A request that was retried can still arrive, so a purge needs its tombstone too.
             VisibilityWrite::Delete {
+                namespace_id,
+                run_id,
+                version,
+            }
+            | VisibilityWrite::Purge {
                 namespace_id,
                 run_id,
                 version,

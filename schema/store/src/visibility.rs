@@ -74,6 +74,17 @@ pub enum VisibilityWrite {
         /// Its version; an older row that arrives later stays away, for [`DELETE_KEPT`] at least.
         version: i64,
     },
+    /// Like `Delete`, but the store need not keep a tombstone, because every earlier `Put` of the
+    /// run has succeeded. A store that can apply a write again after its success must keep one.
+    /// An existing tombstone stays.
+    Purge {
+        /// The namespace.
+        namespace_id: NamespaceId,
+        /// The run.
+        run_id: RunId,
+        /// A row with a higher version stays.
+        version: i64,
+    },
 }
 
 /// How long a store remembers the version of a removal.

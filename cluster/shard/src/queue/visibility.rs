@@ -214,7 +214,7 @@ impl Work {
                     rows.push(Row { key, wanted, write });
                 }
                 Err(ReadError::NotFound) => {
-                    let write = delete(&key, wanted.version().get());
+                    let write = removal(&key, &wanted);
                     rows.push(Row { key, wanted, write });
                 }
                 Err(ReadError::Shard(ShardError::Corrupt(cause))) => {
@@ -295,6 +295,9 @@ impl Work {
             }
             Err(error) => error,
         };
+        for row in &piece.batch.rows {
+            row.wanted.shard.0.late_rows.record_abandoned_write();
+        }
         let is_refused = is_refusal(&error);
         if !is_refused
             && let Some(unwritten) = self.host.unwritten_rows.lock().get_mut(&self.writer)
@@ -337,6 +340,7 @@ impl Drop for Work {
         let rows = self.pieces.drain(..).flat_map(|piece| piece.batch.rows);
         let left = rows.map(|row| row.wanted);
         for wanted in self.taken.drain(..).map(|(_, wanted)| wanted).chain(left) {
+            wanted.shard.0.late_rows.record_abandoned_write();
             for task in &wanted.tasks {
                 self.dispatcher.visibility.0[self.writer].push(&wanted.shard, task, None);
             }
@@ -366,7 +370,8 @@ fn supersede<S>(pieces: &mut VecDeque<Piece<S>>, rows: &mut [Row<S>]) {
             let newest = newer.wanted.version().get();
             match &mut newer.write {
                 VisibilityWrite::Put(record) => record.version = newest,
-                VisibilityWrite::Delete { version, .. } => *version = newest,
+                VisibilityWrite::Delete { version, .. }
+                | VisibilityWrite::Purge { version, .. } => *version = newest,
             }
             false
         });
@@ -382,11 +387,22 @@ fn done(wanted: &Wanted) {
     wanted.shard.mark_dirty();
 }
 
-fn delete(key: &RunKey, version: i64) -> VisibilityWrite {
-    VisibilityWrite::Delete {
-        namespace_id: key.namespace_id.clone(),
-        run_id: key.run_id.clone(),
-        version,
+fn removal(key: &RunKey, wanted: &Wanted) -> VisibilityWrite {
+    let namespace_id = key.namespace_id.clone();
+    let run_id = key.run_id.clone();
+    let version = wanted.version().get();
+    if wanted.shard.0.late_rows.may_arrive() {
+        VisibilityWrite::Delete {
+            namespace_id,
+            run_id,
+            version,
+        }
+    } else {
+        VisibilityWrite::Purge {
+            namespace_id,
+            run_id,
+            version,
+        }
     }
 }
 
@@ -491,7 +507,11 @@ mod tests {
             at: Timestamp::ZERO,
         };
         Row {
-            write: delete(&key, task_id),
+            write: VisibilityWrite::Delete {
+                namespace_id: key.namespace_id.clone(),
+                run_id: key.run_id.clone(),
+                version: task_id,
+            },
             key,
             wanted: WantedRow {
                 shard: (),

@@ -60,6 +60,7 @@ pub struct Faults {
     pub unlisted: Mutex<Option<&'static str>>,
     /// Workflow whose visibility rows fail as during an outage.
     pub throttled: Mutex<Option<&'static str>>,
+    pub throttled_writes: AtomicUsize,
     visibility: Arc<dyn VisibilityStore>,
 }
 
@@ -81,6 +82,7 @@ impl Faults {
             failing_loads: AtomicUsize::new(0),
             corrupt: Mutex::default(),
             unlisted: Mutex::default(),
+            throttled_writes: AtomicUsize::new(0),
             throttled: Mutex::default(),
             visibility: store.visibility.clone(),
         });
@@ -249,13 +251,14 @@ impl VisibilityStore for Faults {
         let has = |id: Option<&str>| {
             writes.iter().any(|write| match write {
                 VisibilityWrite::Put(record) => id == Some(record.workflow_id.as_str()),
-                VisibilityWrite::Delete { .. } => false,
+                VisibilityWrite::Delete { .. } | VisibilityWrite::Purge { .. } => false,
             })
         };
         if has(*self.unlisted.lock()) {
             return Err(StoreError::Invalid("injected".into()));
         }
         if has(*self.throttled.lock()) {
+            self.throttled_writes.fetch_add(1, Ordering::SeqCst);
             return Err(StoreError::Unavailable("injected".into()));
         }
         self.visibility.visibility_write(writes).await

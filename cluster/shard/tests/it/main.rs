@@ -5,6 +5,7 @@ mod change_log;
 mod commits;
 mod dlq;
 mod faults;
+mod late_rows;
 mod ownership;
 mod queues;
 mod recovery;

@@ -100,6 +100,11 @@ fn record_of(write: VisibilityWrite) -> VisibilityRecord {
             namespace_id,
             run_id,
             version,
+        }
+        | VisibilityWrite::Purge {
+            namespace_id,
+            run_id,
+            version,
         } => removed(&namespace_id, &run_id, version),
     }
 }

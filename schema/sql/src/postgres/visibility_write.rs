@@ -1,4 +1,4 @@
-//! Visibility writes: one statement.
+//! Visibility writes: one statement for rows and tombstones, and one for deletions.
 
 use std::sync::atomic::Ordering;
 
@@ -7,7 +7,7 @@ use schema_store::{
     visibility::{Position, VisibilityRecord, VisibilityWrite},
 };
 
-use super::{Visibility, fail, fail_write};
+use super::{Visibility, fail_write};
 use crate::{
     search_attributes::to_column,
     stats::Stats,
@@ -31,14 +31,35 @@ const WRITE: &str = "INSERT INTO visibility AS v (namespace_id, run_id, version,
             memo = excluded.memo, search_attributes = excluded.search_attributes
         WHERE excluded.version > v.version OR (excluded.version = v.version AND excluded.status = 0)";
 
-/// The lower bound skips the deleted rows that an open snapshot keeps.
-const FORGET: &str =
-    "DELETE FROM visibility WHERE status = 0 AND start_time >= $1 AND start_time < $2";
+/// Deletes the expired tombstones and the purged rows.
+///
+/// The lower bound of the time skips the deleted rows that an open snapshot keeps. Only the primary
+/// key has the order by run id, so no statistics make the planner scan a namespace in another index.
+const DELETE: &str = "WITH expired AS (
+        DELETE FROM visibility WHERE status = 0 AND start_time >= $1 AND start_time < $2)
+    DELETE FROM visibility WHERE ctid = ANY (ARRAY(
+        SELECT stored.ctid
+        FROM unnest($3::TEXT[], $4::TEXT[], $5::BIGINT[]) AS purged (namespace_id, run_id, version),
+        LATERAL (SELECT ctid, version, status FROM visibility AS v
+            WHERE v.namespace_id = purged.namespace_id AND v.run_id BETWEEN purged.run_id AND purged.run_id
+            ORDER BY v.run_id LIMIT 1) AS stored
+        WHERE stored.version <= purged.version AND stored.status <> 0))";
+
+/// The columns of the rows that are deleted without a tombstone.
+#[derive(Default)]
+struct Purged {
+    namespace_ids: Vec<String>,
+    run_ids: Vec<String>,
+    versions: Vec<i64>,
+}
 
 impl Visibility {
     pub(super) async fn write(&self, writes: Vec<VisibilityWrite>) -> Result<(), StoreError> {
-        let mut removes = false;
-        let mut puts: Vec<VisibilityRecord> = Vec::with_capacity(writes.len());
+        let removes = writes
+            .iter()
+            .any(|write| !matches!(write, VisibilityWrite::Put(_)));
+        let mut puts = Vec::with_capacity(writes.len());
+        let mut purged = Purged::default();
         for write in writes {
             match write {
                 VisibilityWrite::Put(record) => puts.push(*record),
@@ -46,12 +67,28 @@ impl Visibility {
                     namespace_id,
                     run_id,
                     version,
+                } => puts.push(removed(&namespace_id, &run_id, version)),
+                VisibilityWrite::Purge {
+                    namespace_id,
+                    run_id,
+                    version,
                 } => {
-                    removes = true;
-                    puts.push(removed(&namespace_id, &run_id, version));
+                    purged.namespace_ids.push(namespace_id.into());
+                    purged.run_ids.push(run_id.into());
+                    purged.versions.push(version);
                 }
             }
         }
+        if !puts.is_empty() {
+            self.put(puts).await?;
+        }
+        if removes {
+            self.delete(purged).await?;
+        }
+        Ok(())
+    }
+
+    async fn put(&self, mut puts: Vec<VisibilityRecord>) -> Result<(), StoreError> {
         // Transactions that write the same rows in one order do not deadlock.
         puts.sort_by(|a, b| (&a.namespace_id, &a.run_id).cmp(&(&b.namespace_id, &b.run_id)));
         let texts = |of: fn(&VisibilityRecord) -> &str| puts.iter().map(&of).collect::<Vec<_>>();
@@ -83,14 +120,20 @@ impl Visibility {
         let written = self.writes.take().await?.write(write).await;
         written.map_err(fail_write)?;
         Stats::add(&self.db.stats().transactions, 1);
-        if removes {
-            let from = self.forgotten_before.load(Ordering::Relaxed);
-            let until = forgotten_before();
-            let forget = sqlx::query(FORGET).bind(from).bind(until);
-            let conn = self.writes.take().await?;
-            conn.write(forget).await.map_err(fail)?;
-            self.forgotten_before.store(until, Ordering::Relaxed);
-        }
+        Ok(())
+    }
+
+    async fn delete(&self, purged: Purged) -> Result<(), StoreError> {
+        let until = forgotten_before();
+        let delete = sqlx::query(DELETE)
+            .bind(self.forgotten_before.load(Ordering::Relaxed))
+            .bind(until)
+            .bind(purged.namespace_ids)
+            .bind(purged.run_ids)
+            .bind(purged.versions);
+        let deleted = self.writes.take().await?.write(delete).await;
+        deleted.map_err(fail_write)?;
+        self.forgotten_before.store(until, Ordering::Relaxed);
         Ok(())
     }
 }

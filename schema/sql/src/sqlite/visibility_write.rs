@@ -14,6 +14,10 @@ use crate::{
 
 const WRITE: &str = "BEGIN IMMEDIATE;
     DELETE FROM visibility WHERE status = 0 AND start_time < $3;
+    DELETE FROM visibility WHERE (namespace_id, run_id) IN (
+        SELECT v.namespace_id, v.run_id FROM jsonb_each($4) AS purged CROSS JOIN visibility AS v
+        WHERE v.namespace_id = purged.value->>0 AND v.run_id = purged.value->>1
+            AND v.version <= purged.value->>2 AND v.status <> 0);
     INSERT INTO visibility (namespace_id, run_id, version, workflow_id, workflow_type, task_queue, status,
             start_time, execution_time, close_key, history_length, history_size, state_transition_count,
             parent_workflow_id, parent_run_id, root_workflow_id, root_run_id, memo, search_attributes)
@@ -36,6 +40,7 @@ const WRITE: &str = "BEGIN IMMEDIATE;
 impl Visibility {
     pub(super) async fn write(&self, writes: Vec<VisibilityWrite>) -> Result<(), StoreError> {
         let mut rows = Rows::new();
+        let mut purged = Rows::new();
         for write in &writes {
             match write {
                 VisibilityWrite::Put(record) => put(&mut rows, record),
@@ -44,9 +49,20 @@ impl Visibility {
                     run_id,
                     version,
                 } => put(&mut rows, &removed(namespace_id, run_id, *version)),
+                VisibilityWrite::Purge {
+                    namespace_id,
+                    run_id,
+                    version,
+                } => {
+                    purged
+                        .row()
+                        .text(namespace_id.as_str())
+                        .text(run_id.as_str())
+                        .int(*version);
+                }
             }
         }
-        if rows.has_zero {
+        if rows.has_zero || purged.has_zero {
             return Err(StoreError::Invalid(
                 "a visibility record contains a NUL byte".to_owned(),
             ));
@@ -55,7 +71,8 @@ impl Visibility {
         let query = sqlx::query(WRITE)
             .bind(json)
             .bind(bytes)
-            .bind(forgotten_before());
+            .bind(forgotten_before())
+            .bind(purged.finish().0);
         let mut writer = self.db.writer().await;
         writer.in_doubt = true;
         if let Err(error) = query.execute(&mut writer.conn).await {

@@ -1,7 +1,10 @@
 //! PostgreSQL keeps a plan until a table's next analysis, however much the table grows meanwhile.
 
 use proto_ids::TaskId;
-use schema_store::task_queue::{Position, TaskQueueKey};
+use schema_store::{
+    task_queue::{Position, TaskQueueKey},
+    visibility::{VisibilityRecord, VisibilityWrite},
+};
 
 use crate::{acquire, creation, deletion, postgres::wait_for_no_connection, server::Server};
 
@@ -106,4 +109,45 @@ async fn a_backlog_that_was_analyzed_while_nearly_empty_is_not_scanned() {
     let sql = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'backlog_task'";
     let read: i64 = server.value("plans", sql).await;
     assert!((1..TASKS).contains(&read), "read {read} rows");
+}
+
+#[tokio::test]
+async fn a_purge_scans_no_namespace_and_leaves_no_row() {
+    const PURGED: i64 = 20;
+    let Some(server) = Server::start_with(|_| vec!["autovacuum=off".into()]).await else {
+        return;
+    };
+    server.run("postgres", "CREATE DATABASE plans").await;
+    let mut options = server.options("plans");
+    options.auto_setup = true;
+    let store = schema_sql::open(options).await.expect("open").visibility;
+    let put = |run: i64| {
+        VisibilityWrite::Put(Box::new(VisibilityRecord {
+            namespace_id: "ns".into(),
+            run_id: run.to_string().into(),
+            status: 1,
+            ..Default::default()
+        }))
+    };
+    store.visibility_write(vec![put(0)]).await.expect("write");
+    server.run("plans", "ANALYZE").await;
+    for rows in [0..0, 1..ROWS] {
+        let written = store.visibility_write(rows.map(put).collect()).await;
+        written.expect("write");
+        for run in ROWS - PURGED..ROWS {
+            let purge = VisibilityWrite::Purge {
+                namespace_id: "ns".into(),
+                run_id: run.to_string().into(),
+                version: 1,
+            };
+            store.visibility_write(vec![purge]).await.expect("purge");
+        }
+    }
+    drop(store);
+    wait_for_no_connection(&server, "plans").await;
+    let sql =
+        "SELECT idx_tup_read FROM pg_stat_user_indexes WHERE indexrelname = 'visibility_pkey'";
+    assert_eq!(server.value::<i64>("plans", sql).await, PURGED);
+    let sql = "SELECT count(*) FROM visibility";
+    assert_eq!(server.value::<i64>("plans", sql).await, ROWS - PURGED);
 }

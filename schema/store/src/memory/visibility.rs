@@ -20,13 +20,15 @@ impl VisibilityStore for MemoryStore {
         let mut state = self.state();
         state.check_visibility(&writes)?;
         if self.capabilities != Capabilities::WEAKEST {
-            writes.into_iter().for_each(|write| state.deliver(write));
+            writes
+                .into_iter()
+                .for_each(|write| state.deliver(write, self.capabilities));
             return Ok(());
         }
         // What came before comes again, and last.
         let before = std::mem::replace(&mut state.delivered, writes.clone());
         let all = writes.into_iter().chain(before);
-        all.for_each(|write| state.deliver(write));
+        all.for_each(|write| state.deliver(write, self.capabilities));
         Ok(())
     }
 
@@ -109,7 +111,9 @@ impl VisibilityStore for MemoryStore {
 }
 
 impl State {
-    fn deliver(&mut self, write: VisibilityWrite) {
+    fn deliver(&mut self, write: VisibilityWrite, capabilities: Capabilities) {
+        let keeps_tombstone = matches!(write, VisibilityWrite::Delete { .. })
+            || capabilities == Capabilities::WEAKEST;
         match write {
             VisibilityWrite::Put(record) => {
                 let key = (record.namespace_id.clone(), record.run_id.clone());
@@ -123,10 +127,17 @@ impl State {
                 namespace_id,
                 run_id,
                 version,
+            }
+            | VisibilityWrite::Purge {
+                namespace_id,
+                run_id,
+                version,
             } => {
                 let key = (namespace_id, run_id);
-                let removed = self.unlisted.entry(key.clone()).or_insert(version);
-                *removed = version.max(*removed);
+                if keeps_tombstone {
+                    let removed = self.unlisted.entry(key.clone()).or_insert(version);
+                    *removed = version.max(*removed);
+                }
                 let stored = self.visibility.get(&key);
                 if stored.is_some_and(|stored| stored.version <= version) {
                     self.visibility.remove(&key);
