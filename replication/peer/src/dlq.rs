@@ -85,7 +85,14 @@ impl Job for EntryCount {
     const NAME: &'static str = "dead-letter-count";
 
     async fn run(&mut self, run: &Run) -> Next {
-        match self.dlq.queues.queue_list("").await {
+        // A list of all queues would count every tombstone.
+        let store = &self.dlq.queues;
+        let listed = async {
+            let mut queues = store.queue_list(&format!("{CATEGORY}_")).await?;
+            queues.extend(store.queue_list(NAMESPACE_DEAD_LETTERS).await?);
+            Ok::<_, StoreError>(queues)
+        };
+        match listed.await {
             Ok(queues) => self.dlq.measure(&queues, &self.clusters, &self.meter),
             Err(error) => {
                 tracing::warn!(%error, "cannot count the dead-letter queue entries");

@@ -70,6 +70,8 @@ pub(super) async fn messages(store: Store) {
         queues.queue_list("%").await.expect("list").is_empty(),
         "a prefix is no pattern"
     );
+    let others = queues.queue_list_except(&["dlq/a", "x", "%"]).await;
+    assert_eq!(others.expect("list"), [info("dlq/b", 1, 1)]);
     let many =
         futures::future::join_all((0..20).map(|_| queues.queue_enqueue("many", blob("m")))).await;
     let mut ids: Vec<i64> = many.into_iter().map(|id| id.expect("enqueue")).collect();

@@ -271,6 +271,7 @@ observe!(QueueStore, Main, {
     queue_delete(queue: &str, first: i64, last: i64) -> i64, StoreError, "RangeDeleteMessages";
     queue_last_id(queue: &str) -> i64, StoreError, "GetQueueLastMessage";
     queue_list(prefix: &str) -> Vec<QueueInfo>, StoreError, "ListQueues";
+    queue_list_except(prefixes: &[&str]) -> Vec<QueueInfo>, StoreError, "ListQueues";
     queue_ack_get(queue: &str, consumer: &str) -> Option<i64>, StoreError, "GetAckLevels";
     queue_ack_set(queue: &str, consumer: &str, id: i64) -> (), StoreError, "UpdateAckLevel";
 });

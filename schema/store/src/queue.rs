@@ -48,6 +48,14 @@ pub trait QueueStore: Send + Sync + 'static {
     /// Queues whose name begins with `prefix`.
     async fn queue_list(&self, prefix: &str) -> Result<Vec<QueueInfo>, StoreError>;
 
+    /// Queues whose name begins with none of `prefixes`. The size of the others costs nothing, so a
+    /// store that counts messages must override this.
+    async fn queue_list_except(&self, prefixes: &[&str]) -> Result<Vec<QueueInfo>, StoreError> {
+        let mut queues = self.queue_list("").await?;
+        queues.retain(|queue| !prefixes.iter().any(|prefix| queue.name.starts_with(prefix)));
+        Ok(queues)
+    }
+
     /// A consumer's acknowledged position in a queue.
     async fn queue_ack_get(&self, queue: &str, consumer: &str) -> Result<Option<i64>, StoreError>;
 

@@ -28,6 +28,8 @@ use tokio::time::Instant;
 const STATS_EVERY: Duration = Duration::from_secs(1);
 /// How often the lengths of dead letter queues are read.
 const LETTERS_EVERY: Duration = Duration::from_secs(10);
+/// The prefixes of queues that hold logs. They can have millions of messages.
+const LOGS: [&str; 2] = [cluster_audit::COPIES, cluster_shard::TOMBSTONES];
 
 /// Tells once which program runs, so that a dashboard can show versions and restarts.
 pub(super) fn program(metrics: &Metrics) {
@@ -183,7 +185,7 @@ pub(super) fn dead_letters(queues: Arc<dyn QueueStore>, metrics: &Metrics, tasks
         let (queues, waiting, known) = (queues.clone(), waiting.clone(), known.clone());
         async move {
             loop {
-                match queues.queue_list("").await {
+                match queues.queue_list_except(&LOGS).await {
                     Ok(found) => report_dead_letters(found, &waiting, &mut known.lock()),
                     Err(error) => tracing::debug!(%error, "dead letters cannot be counted"),
                 }
@@ -208,8 +210,7 @@ fn report_dead_letters(found: Vec<QueueInfo>, waiting: &IntGaugeVec, known: &mut
 
 /// Logs are kept in queues, too; those are never empty and nobody has to look at them.
 pub fn is_dead_letters(queue: &str) -> bool {
-    let logs = [cluster_audit::COPIES, cluster_shard::TOMBSTONES];
-    queue != namespaces::QUEUE && !logs.iter().any(|log| queue.starts_with(log))
+    queue != namespaces::QUEUE && !LOGS.iter().any(|log| queue.starts_with(log))
 }
 
 /// Which namespaces are active here, their versions, and how long their writes were held back.

@@ -65,17 +65,11 @@ impl QueueStore for Backend {
     }
 
     async fn queue_list(&self, prefix: &str) -> Result<Vec<QueueInfo>, StoreError> {
-        let mut conn = self.db.read().await?;
-        let rows = sqlx::query_as(
-            "SELECT name, (SELECT count(*) FROM queue_message AS m WHERE m.queue = q.name), last_id
-             FROM queue AS q WHERE substr(name, 1, length($1)) = $2 ORDER BY name",
-        )
-        .bind(prefix)
-        .bind(prefix)
-        .fetch_all(&mut *conn);
-        let rows: Vec<(Text, i64, i64)> = rows.await.map_err(fail)?;
-        let info = |(Text(name), len, last_id)| QueueInfo { name, len, last_id };
-        Ok(rows.into_iter().map(info).collect())
+        list(&mut *self.db.read().await?, "=", &[prefix]).await
+    }
+
+    async fn queue_list_except(&self, prefixes: &[&str]) -> Result<Vec<QueueInfo>, StoreError> {
+        list(&mut *self.db.read().await?, "<>", prefixes).await
     }
 
     async fn queue_ack_get(&self, queue: &str, consumer: &str) -> Result<Option<i64>, StoreError> {
@@ -103,6 +97,32 @@ impl QueueStore for Backend {
         .map_err(fail)?;
         tx.commit().await
     }
+}
+
+/// Lists the queues for which `operator` holds between the start of the name and each prefix.
+async fn list(
+    conn: &mut Connection,
+    operator: &'static str,
+    prefixes: &[&str],
+) -> Result<Vec<QueueInfo>, StoreError> {
+    let condition = |n| {
+        format!(
+            "AND substr(name, 1, length(${})) {operator} ${}",
+            2 * n + 1,
+            2 * n + 2
+        )
+    };
+    let conditions = Vec::from_iter((0..prefixes.len()).map(condition)).join(" ");
+    let mut query = sqlx::query_as(sqlx::AssertSqlSafe(format!(
+        "SELECT name, (SELECT count(*) FROM queue_message AS m WHERE m.queue = q.name), last_id
+         FROM queue AS q WHERE TRUE {conditions} ORDER BY name"
+    )));
+    for prefix in prefixes {
+        query = query.bind(*prefix).bind(*prefix);
+    }
+    let rows: Vec<(Text, i64, i64)> = query.fetch_all(conn).await.map_err(fail)?;
+    let info = |(Text(name), len, last_id)| QueueInfo { name, len, last_id };
+    Ok(rows.into_iter().map(info).collect())
 }
 
 /// Appends within a transaction; the message's id.

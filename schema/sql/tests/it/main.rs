@@ -5,6 +5,7 @@ mod crash;
 mod cutter;
 mod earlier_rows;
 mod fences;
+mod idle;
 mod mysql;
 mod pooler;
 mod postgres;
