@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+mod exports;
 #[cfg(target_os = "linux")]
 mod process;
 
@@ -19,6 +20,7 @@ use tracing_subscriber::{
     field::MakeExt, filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt,
 };
 
+pub use self::exports::PendingExport;
 use crate::log_fields;
 
 /// Upper bounds for latencies in seconds: 0.5 ms to 60 s.
@@ -124,6 +126,7 @@ pub struct Metrics(Arc<MetricsInner>);
 struct MetricsInner {
     registry: Registry,
     families: Mutex<HashMap<String, Known>>,
+    exports: exports::Subscribers,
 }
 
 /// A metric that was asked for before.
@@ -203,6 +206,7 @@ impl Metrics {
             Registry::new()
         });
         let metrics = Self(Arc::new(MetricsInner {
+            exports: Default::default(),
             registry,
             families: Mutex::default(),
         }));
@@ -223,6 +227,16 @@ impl Metrics {
             tracing::warn!(%error, "metrics could not be encoded");
         }
         String::from_utf8_lossy(&out).into_owned()
+    }
+
+    /// Subscribes a task whose metrics are too costly to update while nothing exports them.
+    pub fn subscribe_to_exports(&self) -> tokio::sync::mpsc::Receiver<PendingExport> {
+        self.0.exports.subscribe()
+    }
+
+    /// Lets the subscribed tasks update their metrics. A slow task keeps its old values.
+    pub async fn prepare_export(&self) {
+        self.0.exports.notify_and_wait().await;
     }
 
     /// The content type of [`Metrics::text`].

@@ -3,7 +3,6 @@
 
 use std::{
     convert::Infallible,
-    future::{Ready, ready},
     net::SocketAddr,
     task::{Context as TaskContext, Poll},
 };
@@ -14,6 +13,7 @@ use bytes::Bytes;
 use certs::ServerTls;
 use cluster_rpc::{Listener, ServeOptions};
 use cluster_runtime::{Settings, network::SharedNetwork, task::Tasks, telemetry::Metrics};
+use futures::future::BoxFuture;
 use http::{Response, StatusCode, header};
 use http_body_util::Full;
 use tonic::service::Routes;
@@ -63,14 +63,21 @@ impl Endpoint {
 impl<B> Service<http::Request<B>> for Endpoint {
     type Response = Response<Full<Bytes>>;
     type Error = Infallible;
-    type Future = Ready<Result<Self::Response, Infallible>>;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
 
     fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        ready(Ok(self.answer(request.uri())))
+        let endpoint = self.clone();
+        let uri = request.uri().clone();
+        Box::pin(async move {
+            if uri.path() == "/metrics" {
+                endpoint.metrics.prepare_export().await;
+            }
+            Ok(endpoint.answer(&uri))
+        })
     }
 }
 

@@ -75,6 +75,7 @@ impl Reporter {
             SocketAddr::V4(_) => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?,
             SocketAddr::V6(_) => UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).await?,
         };
+        self.metrics.prepare_export().await;
         for datagram in pack(self.collect_lines(), self.config.datagram_bytes_max) {
             socket.send_to(datagram.as_bytes(), server).await?;
         }

@@ -376,7 +376,6 @@ impl ConfiguredStore {
         );
         let stats = Arc::default();
         let (store, counters) = datastore::open_default(config, &stats).await?;
-        // Without a metrics endpoint, an idle node has one thing less to wake up for.
         let observer = config.metrics.map(|_| -> Arc<dyn Observer> {
             if let Some(counters) = counters {
                 observing::log_counters(stats.clone(), counters, metrics, tasks);

@@ -24,8 +24,8 @@ use schema_store::{
 };
 use tokio::time::Instant;
 
-/// How often the store's counters go to the metrics.
-const STATS_EVERY: Duration = Duration::from_secs(1);
+/// Limits the statements that frequent scrapes can cause.
+const STATS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// How often the lengths of dead letter queues are read.
 const LETTERS_EVERY: Duration = Duration::from_secs(10);
 /// The prefixes of queues that hold logs. They can have millions of messages.
@@ -141,7 +141,7 @@ impl Followed {
     }
 }
 
-/// The store's counters of its log.
+/// Reads the store's counters of its log whenever the metrics are exported.
 pub(super) fn log_counters(
     stats: Arc<Stats>,
     counters: WalCounters,
@@ -156,18 +156,21 @@ pub(super) fn log_counters(
         "meridian_store_wal_bytes_total",
         "Bytes written to the write-ahead log, if the database reports them.",
     ));
+    let metrics = metrics.clone();
     let followed = Arc::new((counters, stats, syncs, bytes));
     tasks.spawn_restarting(TaskKind::Background, "store-stats", move || {
         let followed = followed.clone();
+        let mut exports = metrics.subscribe_to_exports();
         async move {
             let (counters, stats, syncs, bytes) = &*followed;
-            loop {
+            while let Some(export) = exports.recv().await {
                 if let Err(error) = counters.read().await {
                     tracing::debug!(%error, "the store's counters cannot be read");
                 }
                 syncs.follow(&stats.wal_syncs);
                 bytes.follow(&stats.wal_bytes);
-                tokio::time::sleep(STATS_EVERY).await;
+                drop(export);
+                tokio::time::sleep(STATS_INTERVAL_MIN).await;
             }
         }
     });

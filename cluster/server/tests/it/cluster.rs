@@ -50,12 +50,16 @@ pub struct Cluster {
 
 /// A configuration whose ports the system chooses.
 fn configuration(name: &str) -> NodeConfig {
+    configuration_on(name, ":memory:")
+}
+
+pub fn configuration_on(name: &str, database: &str) -> NodeConfig {
     let version = 1 + NAMES.iter().position(|known| *known == name).unwrap();
     let text = format!(
         "
 persistence:
   numHistoryShards: {SHARDS}
-  datastores: {{ default: {{ sql: {{ pluginName: sqlite, databaseName: ':memory:' }} }} }}
+  datastores: {{ default: {{ sql: {{ pluginName: sqlite, databaseName: '{database}' }} }} }}
 clusterMetadata:
   enableGlobalNamespace: true
   masterClusterName: west

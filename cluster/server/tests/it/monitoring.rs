@@ -9,19 +9,20 @@ use certs::{
     Leaf, Protocols, Source, Store,
     issue::{Issued, issue},
 };
-use cluster_server::config::TlsServer;
+use cluster_server::{Node, NodeStore, Role, config::TlsServer};
 use proto_replication::meridian::replication::v1::GetReplicationStatusRequest;
 use proto_services::{
     WARNING_HEADER,
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
 };
+use scenarios_sim::test_env::env;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
 };
 use tokio_rustls::TlsConnector;
 
-use crate::cluster::{start, stop};
+use crate::cluster::{configuration_on, start, stop};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -148,4 +149,24 @@ async fn the_expiry_metric_reports_the_first_certificate_of_a_chain_to_expire() 
     let seconds: u64 = line.unwrap().rsplit(' ').next().unwrap().parse().unwrap();
     assert_eq!(seconds.div_ceil(DAY.as_secs()), 2);
     stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_scrape_reads_the_counters_of_the_write_ahead_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = configuration_on("west", dir.path().join("db").to_str().unwrap());
+    config.metrics = Some(([127, 0, 0, 1], 0).into());
+    let node = Node::start(env(), NodeStore::Configured, config, &Role::ALL.into())
+        .await
+        .unwrap();
+    let has_syncs = |text: String| {
+        let line = text
+            .lines()
+            .find(|line| line.starts_with("meridian_store_fsyncs_total"));
+        !line.unwrap().ends_with(" 0")
+    };
+    assert!(!has_syncs(node.metrics().text()));
+    let socket = TcpStream::connect(node.metrics_address().unwrap()).await;
+    assert!(has_syncs(get(socket.unwrap(), "/metrics").await));
+    node.stop().await.unwrap();
 }
