@@ -71,14 +71,17 @@ impl ClusterStore for Backend {
     }
 
     async fn member_list(&self, since: Timestamp) -> Result<Vec<MemberRecord>, StoreError> {
-        let mut tx = self.db.begin().await?;
-        sqlx::query("DELETE FROM \"member\" WHERE seen_at < $1")
-            .bind(since.nanos())
-            .execute(tx.conn())
-            .await
-            .map_err(fail)?;
-        let members = read_members(tx.conn()).await?;
-        tx.commit().await?;
+        let mut members = read_members(&mut *self.db.read().await?).await?;
+        if members.iter().any(|member| member.seen_at < since) {
+            let mut tx = self.db.begin().await?;
+            sqlx::query("DELETE FROM \"member\" WHERE seen_at < $1")
+                .bind(since.nanos())
+                .execute(tx.conn())
+                .await
+                .map_err(fail)?;
+            members = read_members(tx.conn()).await?;
+            tx.commit().await?;
+        }
         Ok(members)
     }
 

@@ -24,3 +24,16 @@ async fn a_list_of_queues_reads_no_message_of_an_excluded_queue() {
     let sql = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'queue_message'";
     assert_eq!(server.value::<i64>("db", sql).await, 1);
 }
+
+#[tokio::test]
+async fn a_list_of_members_writes_nothing_while_no_row_has_expired() {
+    let Some((server, store)) = start().await else {
+        return;
+    };
+    let reject = "CREATE FUNCTION reject() RETURNS TRIGGER LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END';
+        CREATE TRIGGER reject BEFORE DELETE ON member EXECUTE FUNCTION reject();
+        INSERT INTO member VALUES ('host', '', 1)";
+    server.run("db", reject).await;
+    let members = store.cluster.member_list(proto_ids::Timestamp::ZERO).await;
+    assert_eq!(members.expect("list").len(), 1);
+}
