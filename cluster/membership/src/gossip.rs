@@ -13,8 +13,8 @@ use std::{
 
 use cluster_runtime::{CancellationToken, network::Datagrams};
 use foca::{
-    AccumulatingRuntime, Codec, Config, Foca, NoCustomBroadcast, OwnedNotification, PeriodicParams,
-    Timer,
+    AccumulatingRuntime, Codec, Config, Foca, Message, NoCustomBroadcast, OwnedNotification,
+    PeriodicParams, Timer,
 };
 use rand::{SeedableRng, rngs::SmallRng};
 use tokio::{
@@ -109,6 +109,8 @@ pub(crate) struct Gossip {
     wishes: AccumulatingRuntime<Node>,
     timers: BTreeMap<(Instant, u64), Timer<Node>>,
     timers_made: u64,
+    /// The sender and the message that will end the current probe.
+    awaited_ack: Option<(Node, Message<Node>)>,
     port: Box<dyn Datagrams>,
     seal: Seal,
     door: Door,
@@ -167,6 +169,7 @@ impl Gossip {
             wishes: AccumulatingRuntime::new(),
             timers: BTreeMap::new(),
             timers_made: 0,
+            awaited_ack: None,
             port,
             seal,
             door: Door {
@@ -185,7 +188,7 @@ impl Gossip {
         withdrawals.mark_changed();
         self.show();
         loop {
-            let due = self.timers.first_key_value().map(|((at, _), _)| *at);
+            let due = self.next_due();
             let timer = async {
                 match due {
                     Some(at) => tokio::time::sleep_until(at).await,
@@ -232,7 +235,10 @@ impl Gossip {
         // Numbers are remembered by the process that got them. What was recorded on its way to another one, or to an earlier
         // one at this address, must not count here once more.
         let header = GossipCodec::default().decode_header(&data[..]);
-        if header.is_ok_and(|header| header.dst.id != self.foca.identity().id) {
+        if header
+            .as_ref()
+            .is_ok_and(|header| header.dst.id != self.foca.identity().id)
+        {
             return tracing::debug!(%from, "a datagram is for another process");
         }
         if !self.door.has_room() {
@@ -243,11 +249,25 @@ impl Gossip {
         }
         if let Err(error) = self.foca.handle_data(&data, &mut self.wishes) {
             tracing::debug!(%error, "datagram is ignored");
+        } else if let Ok(header) = header {
+            self.awaited_ack
+                .take_if(|awaited| *awaited == (header.src, header.message));
         }
     }
 
     fn is_known(&self, from: SocketAddr) -> bool {
         self.foca.iter_members().any(|m| m.id().gossip == from)
+    }
+
+    /// A timer that has nothing to do does not wake the process. It fires with the next other
+    /// timer, or as soon as it has work.
+    fn next_due(&self) -> Option<Instant> {
+        let next = self.timers.iter().find(|(_, timer)| match timer {
+            Timer::PeriodicGossip(_) => 0 < self.foca.updates_backlog(),
+            Timer::SendIndirectProbe { .. } => self.awaited_ack.is_some(),
+            _ => true,
+        });
+        next.map(|((at, _), _)| *at)
     }
 
     fn tick(&mut self) {
@@ -329,6 +349,11 @@ impl Gossip {
 
     fn send(&mut self) {
         while let Some((to, data)) = self.wishes.to_send() {
+            if let Ok(header) = GossipCodec::default().decode_header(&data[..])
+                && let Message::Ping(number) = header.message
+            {
+                self.awaited_ack = Some((header.dst, Message::Ack(number)));
+            }
             let datagram = self.seal.close(&data);
             // Gossip may be lost at any time; a full buffer is no different.
             if let Err(error) = self.port.send(&datagram, to.gossip) {
@@ -414,6 +439,53 @@ mod tests {
         let (_, data) = newcomer.wishes.to_send().expect("a greeting");
         let datagram = seal.close(&data);
         to.receive(&datagram, member(port).gossip);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_gossip_timer_wakes_a_member_only_for_updates() {
+        let (mut host, _) = gossip(1).await;
+        let timing = Timing::default();
+        for (port, is_spread, wait) in [
+            (2, false, timing.probe_every),
+            (3, true, timing.gossip_every),
+        ] {
+            let update = std::iter::once(foca::Member::alive(Node::new(member(port))));
+            host.foca
+                .apply_many(update, is_spread, &mut host.wishes)
+                .expect("applies");
+            host.fulfil();
+            assert_eq!(host.next_due(), Some(Instant::now() + wait));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_probe_without_its_ack_wakes_a_member_again() {
+        let (mut host, _) = gossip(1).await;
+        let mut seal = Seal::new(Keys::fixed(b"secret"), "west", 2);
+        let timing = Timing::default();
+        let other = Node::new(member(2));
+        let update = std::iter::once(foca::Member::alive(other.clone()));
+        host.foca
+            .apply_many(update, false, &mut host.wishes)
+            .expect("applies");
+        host.fulfil();
+        tokio::time::sleep(timing.probe_every).await;
+        host.tick();
+        host.fulfil();
+        for (number, wait) in [(0, timing.answer_within), (1, timing.probe_every)] {
+            let header = foca::Header {
+                src: other.clone(),
+                src_incarnation: 0,
+                dst: host.foca.identity().clone(),
+                message: Message::Ack(number),
+            };
+            let mut data = Vec::new();
+            GossipCodec::default()
+                .encode_header(&header, &mut data)
+                .expect("encodes");
+            host.receive(&seal.close(&data), other.gossip);
+            assert_eq!(host.next_due(), Some(Instant::now() + wait));
+        }
     }
 
     #[tokio::test]
