@@ -30,6 +30,8 @@ use crate::{
     rules::task_queue,
 };
 
+mod long_poll;
+
 /// The durable queue's name.
 pub const QUEUE: &str = "namespace-replication";
 

@@ -8,49 +8,41 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_jobs::{Job, Jobs, Next, Run, changed};
 use cluster_runtime::{CancellationToken, TaskKind, Tasks, retry, task::Task};
-use namespaces::{Changed, Manager, Refusal};
+use namespaces::{Changed, Manager, Outbox, Refusal};
 use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
 use proto_messages::Wire;
 use proto_messages::temporal::api::enums::v1::{NamespaceState, ReplicationState};
 use proto_messages::temporal::server::api::enums::v1::NamespaceOperation;
 use proto_replication::temporal::server::api::{
     adminservice::v1::{
-        GetNamespaceReplicationMessagesRequest, GetNamespaceRequest, GetNamespaceResponse,
-        get_namespace_request::Attributes as By,
+        GetNamespaceRequest, GetNamespaceResponse, get_namespace_request::Attributes as By,
     },
     replication::v1::{
-        NamespaceTaskAttributes, ReplicationMessages, ReplicationTask, TaskQueueUserDataAttributes,
+        NamespaceTaskAttributes, ReplicationTask, TaskQueueUserDataAttributes,
         replication_task::Attributes,
     },
 };
 use replication_peer::{
     dlq::NAMESPACE_DEAD_LETTERS,
-    remotes::{Remotes, add_store, request},
+    remotes::{Remotes, request},
 };
 use schema_store::{StoreError, queue::QueueStore};
 use tokio::sync::watch;
 use tonic::{Code, Status};
 
+use self::queue_client::{Pull, UNKNOWN, fetch};
 use crate::puller::is_worth_a_line;
 
 mod catch_up;
 mod collisions;
 mod deployment_gaps;
-
-/// Pause between two pulls that brought nothing.
-const PULL_EVERY: Duration = Duration::from_millis(300);
+mod queue_client;
 
 /// Pause between two pulls of which the first said that there is more.
 const PAGE_EVERY: Duration = Duration::from_millis(20);
 
-/// Messages of one answer. A Temporal Server sends a hundred at once.
-const MESSAGES_MAX: usize = 1_000;
-
 /// How often the loops are compared with the directory and the ring, without a reason to.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
-
-/// "Not told" on the wire.
-const UNKNOWN: i64 = -1;
 
 const MERGE_RETRY: retry::Policy = retry::Policy {
     initial: Duration::from_secs(1),
@@ -162,7 +154,7 @@ impl Drop for Running {
 }
 
 async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
-    let (mut retrieved, mut processed) = (UNKNOWN, UNKNOWN);
+    let mut next = Pull::After(UNKNOWN);
     let mut pauses = FETCH_RETRY.pauses();
     let mut failures = 0_u32;
     let mut own_id = String::new();
@@ -171,17 +163,25 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
         let own = deps.remotes.clusters().current();
         if own_id != own.cluster_id {
             own_id.clone_from(&own.cluster_id);
-            (retrieved, processed) = (UNKNOWN, UNKNOWN);
+            next = Pull::After(UNKNOWN);
         }
-        match pull(deps, source, retrieved, processed).await {
+        match pull(deps, source, next).await {
             Ok(page) => {
                 pauses.reset();
                 failures = 0;
                 // More is to be had only where something came; a peer that says so for ever is asked rarely.
-                let goes_on = page.has_more && page.last > retrieved;
-                retrieved = page.last;
-                processed = page.last;
-                tokio::time::sleep(if goes_on { PAGE_EVERY } else { PULL_EVERY }).await;
+                let has_advanced = next.retrieved() < page.last;
+                next = if has_advanced {
+                    Pull::After(page.last)
+                } else {
+                    Pull::LongPoll(page.last)
+                };
+                let pause = if has_advanced && page.has_more {
+                    PAGE_EVERY
+                } else {
+                    Outbox::POLL_INTERVAL
+                };
+                tokio::time::sleep(pause).await;
             }
             Err(status) => {
                 failures += 1;
@@ -189,7 +189,7 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
                     tracing::warn!(remote_cluster = %source, attempts = failures, error = %cluster_rpc::status::summary(&status), "cannot pull namespace changes from the remote cluster; retrying");
                 }
                 // Begin again from what the source knows to be done.
-                (retrieved, processed) = (UNKNOWN, UNKNOWN);
+                next = Pull::After(UNKNOWN);
                 tokio::time::sleep(pauses.next_pause()).await;
             }
         }
@@ -204,10 +204,18 @@ struct Page {
 async fn pull(
     deps: &NamespacePullerDeps,
     source: &ClusterName,
-    retrieved: i64,
-    processed: i64,
+    next: Pull,
 ) -> Result<Page, Status> {
-    let messages = fetch(&deps.remotes, source, retrieved, processed).await?;
+    let retrieved = next.retrieved();
+    let mut directory = deps.remotes.clusters().watch();
+    let messages = tokio::select! {
+        biased;
+        messages = fetch(&deps.remotes, source, next) => messages?,
+        // The source's address or this cluster's id may have changed.
+        () = changed(&mut directory), if matches!(next, Pull::LongPoll(_)) => {
+            return Ok(Page { last: retrieved, has_more: false });
+        }
+    };
     let mut last = retrieved.max(messages.last_retrieved_message_id);
     let digests = deployment_gaps::last_digests(&messages.replication_tasks);
     for task in messages.replication_tasks {
@@ -230,34 +238,6 @@ async fn pull(
         last,
         has_more: messages.has_more,
     })
-}
-
-async fn fetch(
-    remotes: &Remotes,
-    source: &ClusterName,
-    retrieved: i64,
-    processed: i64,
-) -> Result<ReplicationMessages, Status> {
-    let wanted = GetNamespaceReplicationMessagesRequest {
-        last_retrieved_message_id: retrieved,
-        last_processed_message_id: processed,
-        cluster_name: remotes.clusters().current_name().to_string(),
-    };
-    let mut admin = remotes.admin(source)?;
-    let mut wanted = request(wanted);
-    add_store(&mut wanted, remotes.clusters());
-    let answer = admin
-        .get_namespace_replication_messages(wanted)
-        .await?
-        .into_inner();
-    let messages = answer.messages.unwrap_or_default();
-    let count = messages.replication_tasks.len();
-    if count > MESSAGES_MAX {
-        return Err(Status::invalid_argument(format!(
-            "cluster {source} sent {count} namespace messages in one response; the limit is {MESSAGES_MAX}"
-        )));
-    }
-    Ok(messages)
 }
 
 /// Merges a message, or keeps it among the dead letters.

@@ -106,6 +106,7 @@ macro_rules! admin_service {
                 request: Request<GetNamespaceReplicationMessagesRequest>,
             ) -> Result<Response<GetNamespaceReplicationMessagesResponse>, Status> {
                 check_speaks_for(request.extensions(), &request.get_ref().cluster_name)?;
+                namespaces::hold_long_poll(&self.host, &request).await;
                 let told = request.metadata().get(CLIENT_STORE);
                 let store_id = told.and_then(|id| id.to_str().ok()).map(str::to_owned);
                 let serve = |message| namespaces::messages(&self.host, message, store_id);

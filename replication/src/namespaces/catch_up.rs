@@ -9,7 +9,7 @@ use proto_ids::{ClusterName, NamespaceId};
 use proto_replication::temporal::server::api::replication::v1::replication_task::Attributes;
 use tonic::Status;
 
-use super::{Refreshed, Refresher, UNKNOWN, fetch};
+use super::{Pull, Refreshed, Refresher, UNKNOWN, fetch};
 
 /// Namespaces that are fetched concurrently.
 const PARALLEL: usize = 16;
@@ -43,7 +43,7 @@ impl Refresher {
     pub(crate) async fn merge_queued(&self, source: &ClusterName) -> Result<(), Status> {
         let mut retrieved = UNKNOWN;
         for _ in 0..PAGES_MAX {
-            let page = fetch(&self.remotes, source, retrieved, UNKNOWN).await?;
+            let page = fetch(&self.remotes, source, Pull::Peek(retrieved)).await?;
             for task in &page.replication_tasks {
                 if let Some(Attributes::NamespaceTaskAttributes(message)) = &task.attributes
                     && let Err(error @ (Refusal::Store(_) | Refusal::Contended)) =

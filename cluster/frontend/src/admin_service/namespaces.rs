@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use cluster_runtime::Key;
-use namespaces::{Namespace, rules::task_queues_for_temporal};
+use namespaces::{Namespace, Outbox, rules::task_queues_for_temporal};
 use proto_messages::{temporal::server::api::enums::v1::ReplicationTaskType, time};
 use proto_replication::temporal::server::api::{
     adminservice::v1::{
@@ -13,7 +13,7 @@ use proto_replication::temporal::server::api::{
     },
     replication::v1::{ReplicationTask, replication_task},
 };
-use tonic::Status;
+use tonic::{Request, Status};
 
 use crate::{edge::ServeHere, frontend::Host, refusal};
 
@@ -61,6 +61,20 @@ impl ServeHere for GetNamespaceRequest {
             suspect_versions: namespace.suspect_versions.to_wire(),
             rewind_version: Some(namespace.rewind_version.get()),
         })
+    }
+}
+
+/// Delays a long poll until there is a message. It precedes the call, so it is not counted as latency.
+pub(super) async fn hold_long_poll(
+    host: &Host,
+    request: &Request<GetNamespaceReplicationMessagesRequest>,
+) {
+    if request.metadata().contains_key(Outbox::LONG_POLL_HEADER) {
+        tokio::select! {
+            biased;
+            () = host.readiness.lost() => {}
+            () = host.outbox.wait_for_message(request.get_ref().last_retrieved_message_id) => {}
+        }
     }
 }
 

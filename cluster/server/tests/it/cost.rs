@@ -1,6 +1,11 @@
-//! The work for one replicated workflow. In simulated time, these counts are exact.
+//! The work for one replicated workflow, and of an idle pair. In simulated time, these counts do not
+//! depend on the machine.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use proto_messages::temporal::api::{
     command::v1::{Command, command::Attributes},
@@ -9,10 +14,15 @@ use proto_messages::temporal::api::{
     workflowservice::v1 as api,
 };
 use scenarios_sim::test_env::simulate;
+use schema_store::{
+    memory::MemoryStore,
+    observed::{Failure, Observer, Part, observed},
+};
 use tokio::time::sleep;
 
 use crate::cluster::{
-    Cluster, activity, poll_request, register, start_request, start_with_worker, within,
+    Cluster, activity, poll_request, register, start_request, start_with_worker,
+    start_with_worker_on, within,
 };
 
 /// Longer than every timeout of the workflow.
@@ -205,4 +215,67 @@ async fn the_timeouts_of_finished_tasks_leave_memory_before_they_are_due() {
     sleep(Duration::from_secs(1)).await;
     let armed = sum(&west, "meridian_queue_waiting", "\"armed\"");
     assert!((1..600).contains(&armed), "{armed}");
+}
+
+/// The calls of stores, by operation.
+#[derive(Default)]
+struct StoreCalls(Mutex<BTreeMap<&'static str, u64>>);
+
+impl Observer for StoreCalls {
+    fn called(&self, _: Part, operation: &'static str, _: Duration, _: Option<Failure>) {
+        *self.0.lock().unwrap().entry(operation).or_default() += 1;
+    }
+}
+
+async fn idle_pair(calls: &Arc<StoreCalls>) -> [Cluster; 2] {
+    simulate();
+    let store = || observed(MemoryStore::new().store(), calls.clone());
+    let west = start_with_worker_on("west", store()).await;
+    let east = start_with_worker_on("east", store()).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    sleep(Duration::from_secs(30)).await;
+    [west, east]
+}
+
+#[tokio::test]
+async fn a_minute_of_an_idle_pair() {
+    let calls = Arc::default();
+    let pair = idle_pair(&calls).await;
+    let requests = || {
+        pair.iter()
+            .map(|cluster| sum(cluster, "service_requests", ""))
+            .sum::<u64>()
+    };
+    calls.0.lock().unwrap().clear();
+    let before = requests();
+    sleep(Duration::from_secs(60)).await;
+
+    let calls = calls.0.lock().unwrap();
+    let store_calls: u64 = calls.values().sum();
+    // The network's delays decide whether the last round of a loop falls within the minute.
+    let requests = requests() - before;
+    assert!((50..=64).contains(&requests), "{requests} requests");
+    assert!(
+        (2_250..=2_350).contains(&store_calls),
+        "{store_calls}: {calls:#?}"
+    );
+}
+
+#[tokio::test]
+async fn an_idle_pair_replicates_and_acknowledges_a_namespace_within_a_second() {
+    let [west, east] = idle_pair(&Arc::default()).await;
+    for name in ["a", "b", "c"] {
+        register(&west, name, &["west", "east"]).await;
+        sleep(Duration::from_secs(1)).await;
+        let copy = east
+            .store
+            .namespace
+            .namespace_get_by_name(&name.into())
+            .await;
+        assert!(copy.unwrap().is_some(), "{name}");
+        let unacknowledged = west.store.queue.queue_read(namespaces::QUEUE, 0, 1).await;
+        assert_eq!(unacknowledged.unwrap(), []);
+    }
 }
