@@ -5,7 +5,7 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use cluster_runtime::{Key, Random, Settings, TaskKind, Tasks};
+use cluster_runtime::{Beat, Key, Random, Settings, TaskKind, Tasks};
 use proto_ids::{ClusterName, FailoverVersion, FormatLevel, Release};
 use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterResponse;
 use schema_store::{StoreError, cluster::ClusterStore};
@@ -134,9 +134,10 @@ impl Clusters {
         rules::check_directory(&topology)?;
         let clusters = Self::of(Some(store), topology, keys);
         let kept = clusters.clone();
+        let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "cluster-refresh", move || {
             let (kept, settings) = (kept.clone(), settings.clone());
-            async move { kept.keep_fresh(settings).await }
+            async move { kept.keep_fresh(settings, beat).await }
         });
         Ok(clusters)
     }
@@ -362,10 +363,10 @@ impl Clusters {
             .ok_or_else(|| Refusal::Precondition("the cluster metadata is read-only".to_owned()))
     }
 
-    async fn keep_fresh(&self, settings: Settings) {
+    async fn keep_fresh(&self, settings: Settings, beat: Beat) {
         loop {
             let interval = settings.get(&REFRESH_INTERVAL);
-            tokio::time::sleep(interval).await;
+            beat.sleep(interval).await;
             while let Err(error) = self.refresh().await {
                 tracing::warn!(error = %error, cause = ?std::error::Error::source(&error),
                     "cannot read the cluster metadata; using cached data");

@@ -7,7 +7,7 @@ mod paced;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use cluster_runtime::{Key, Settings, TaskKind, Tasks};
+use cluster_runtime::{Beat, Key, Settings, TaskKind, Tasks};
 use parking_lot::RwLock;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, maps::HashMap};
 use proto_messages::temporal::api::nexus::v1::EndpointSpec;
@@ -76,9 +76,10 @@ impl Registry {
         let registry = Self::of(Some(store), Snapshot::default());
         registry.refresh().await?;
         let kept = registry.clone();
+        let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "namespace-refresh", move || {
             let (kept, settings) = (kept.clone(), settings.clone());
-            async move { kept.keep_fresh(settings).await }
+            async move { kept.keep_fresh(settings, beat).await }
         });
         Ok(registry)
     }
@@ -274,10 +275,10 @@ impl Registry {
         self.publish(Snapshot::of(namespaces.into_iter().map(Arc::new)));
     }
 
-    async fn keep_fresh(&self, settings: Settings) {
+    async fn keep_fresh(&self, settings: Settings, beat: Beat) {
         let mut looks = 0;
         loop {
-            tokio::time::sleep(settings.get(&REFRESH_INTERVAL)).await;
+            beat.sleep(settings.get(&REFRESH_INTERVAL)).await;
             looks = (looks + 1) % (FULL_EVERY * self.count().div_ceil(FULL_GROUP).max(1));
             let read = match looks {
                 0 => self.refresh().await,

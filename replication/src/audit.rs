@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cluster_audit::{Copies, Mark};
 use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
+use cluster_runtime::Beat;
 use proto_ids::ClusterName;
 use proto_messages::meridian::audit::v1::GetAuditReplicationEntriesRequest;
 use proto_services::meridian::audit::v1::audit_service_client::AuditServiceClient;
@@ -18,10 +19,10 @@ const EVERY: Duration = Duration::from_secs(2);
 const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 
 /// Never returns.
-pub(crate) async fn copy(remotes: &Remotes, copies: &Copies, cluster: &ClusterName) {
+pub(crate) async fn copy(remotes: &Remotes, copies: &Copies, cluster: &ClusterName, beat: Beat) {
     let mut after = None;
     loop {
-        tokio::time::sleep(EVERY).await;
+        beat.sleep(EVERY).await;
         // After a failure the copy itself says how far it is.
         match page(remotes, copies, cluster, after.take()).await {
             Ok(through) => after = Some(through),

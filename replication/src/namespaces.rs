@@ -136,7 +136,12 @@ impl Running {
         let task = tasks.spawn_restarting(TaskKind::Background, name, move || {
             let (cancelled, deps, cluster) = (cancelled.clone(), deps.clone(), cluster.clone());
             async move {
-                let copying = crate::audit::copy(&deps.remotes, &deps.audit_copies, &cluster);
+                let copying = crate::audit::copy(
+                    &deps.remotes,
+                    &deps.audit_copies,
+                    &cluster,
+                    deps.tasks.beat(),
+                );
                 let counting = replication_peer::tally::keep(&deps.remotes, &cluster);
                 let pulling =
                     futures::future::join3(pull_for_ever(&deps, &cluster), copying, counting);

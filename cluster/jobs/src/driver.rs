@@ -2,7 +2,7 @@
 
 use std::future::pending;
 
-use cluster_runtime::{Metrics, SharedClock, TaskKind, Tasks, retry::Pauses};
+use cluster_runtime::{Beat, Metrics, SharedClock, TaskKind, Tasks, retry::Pauses};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
@@ -22,6 +22,7 @@ pub struct Jobs {
 
 struct Driver<J> {
     job: J,
+    beat: Beat,
     election: Election,
     status: Status,
 }
@@ -44,6 +45,7 @@ impl Jobs {
         let start = move || {
             let driver = Driver {
                 job: create(),
+                beat: jobs.tasks.beat(),
                 election: jobs.election.clone(),
                 status: Status::new(J::NAME, jobs.clock.clone(), &jobs.metrics),
             };
@@ -84,7 +86,8 @@ impl<J: Job> Driver<J> {
         let mut started = Instant::now();
         let mut backoff = None;
         loop {
-            self.wait(next, due(next, started, &mut backoff)).await;
+            self.wait(next, due(next, self.beat, started, &mut backoff))
+                .await;
             if !self.is_elected() {
                 return;
             }
@@ -117,7 +120,12 @@ impl<J: Job> Driver<J> {
 }
 
 /// Returns the time of the next run, or `None` if only a wake-up starts it.
-fn due(next: Next, run_started: Instant, backoff: &mut Option<Pauses>) -> Option<Instant> {
+fn due(
+    next: Next,
+    beat: Beat,
+    run_started: Instant,
+    backoff: &mut Option<Pauses>,
+) -> Option<Instant> {
     if !matches!(next, Next::Backoff(_)) {
         *backoff = None;
     }
@@ -125,7 +133,7 @@ fn due(next: Next, run_started: Instant, backoff: &mut Option<Pauses>) -> Option
     // A pause can come from a setting, so the additions must not overflow.
     match next {
         Next::Now => Some(now),
-        Next::After(pause) | Next::WhenWokenOrAfter(pause) => now.checked_add(pause),
+        Next::After(pause) | Next::WhenWokenOrAfter(pause) => beat.after(pause),
         Next::Period(period) => run_started.checked_add(period),
         Next::Backoff(policy) => {
             now.checked_add(backoff.get_or_insert_with(|| policy.pauses()).next_pause())

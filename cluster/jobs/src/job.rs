@@ -48,7 +48,7 @@ pub trait Job: Send + 'static {
 pub enum Next {
     /// Immediately.
     Now,
-    /// This long after the end of the run.
+    /// This long after the end of the run, or slightly earlier, on the host's [beat](cluster_runtime::Beat::after).
     After(Duration),
     /// This long after the start of the run, or immediately if the run took longer.
     Period(Duration),

@@ -156,6 +156,14 @@ async fn each_run_schedules_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn long_pauses_end_on_the_beat_and_never_late() {
+    let second: Step = |_| Next::After(ms(1_000));
+    let steps: &[Step] = &[second, |_| Next::After(ms(700)), second, second];
+    let host = Host::start::<EVERY_HOST>("me", steps);
+    assert_eq!(host.at(END).await.runs(), [0, 1_000, 1_710, 2_500, 3_500]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn backoff_grows_to_its_limit_and_resets() {
     let retry: Step = |_| {
         Next::Backoff(Policy {

@@ -1,6 +1,7 @@
 //! The ground every running part stands on: its environment (clock, network, randomness), tasks with a kind, retries,
 //! live settings, rate limits, logs and metrics. Nothing in this crate knows a word of the domain.
 
+mod beat;
 pub mod clock;
 pub mod env;
 mod log_fields;
@@ -15,6 +16,7 @@ pub mod task;
 pub mod telemetry;
 pub mod terminal;
 
+pub use beat::Beat;
 pub use clock::{Clock, ManualClock, SharedClock, SystemClock};
 pub use env::Env;
 pub use network::{Network, SharedNetwork};

@@ -28,6 +28,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use crate::Beat;
+
 mod restart;
 
 /// The kind of a task. Shutdown goes through the kinds in the order below.
@@ -88,6 +90,7 @@ pub struct Failure {
 
 struct Group {
     path: String,
+    beat: Beat,
     parent: Option<Arc<Group>>,
     stages: [CancellationToken; STAGES.len()],
     /// Running tasks of this group and its children, by kind.
@@ -218,6 +221,11 @@ impl Tasks {
         Task(handle)
     }
 
+    /// The beat of periodic tasks, which a group shares with its children.
+    pub fn beat(&self) -> Beat {
+        self.0.beat
+    }
+
     /// The token that cancels tasks of this kind.
     pub fn token(&self, kind: TaskKind) -> CancellationToken {
         self.0.stages[kind.stage()].clone()
@@ -337,6 +345,9 @@ impl Group {
             .map_or_else(|| watch::Sender::new(None), |p| p.failed.clone());
         Self {
             path,
+            beat: parent
+                .as_ref()
+                .map_or_else(Beat::start, |parent| parent.beat),
             parent,
             stages,
             counts: Default::default(),

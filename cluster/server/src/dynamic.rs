@@ -6,7 +6,7 @@ use std::{cmp::Ordering, collections::BTreeMap, path::Path, time::SystemTime};
 
 use anyhow::Context;
 use cluster_runtime::{
-    AnyKey,
+    AnyKey, Beat,
     settings::{KeyScope, Published, Scope, Scoped, Settings, Value},
     task::{TaskKind, Tasks},
 };
@@ -105,8 +105,15 @@ pub(crate) async fn follow(
     log_notes(&config.path, &found);
     settings.publish(found.values);
     let (in_use, receiver) = watch::channel(FileDigest::new(config.path.clone(), found.digest));
+    let beat = tasks.beat();
     tasks.spawn_restarting(TaskKind::Background, "dynamic-config", move || {
-        keep_reading(config.clone(), settings.clone(), in_use.clone(), at_start)
+        keep_reading(
+            config.clone(),
+            settings.clone(),
+            in_use.clone(),
+            at_start,
+            beat,
+        )
     });
     Ok(receiver)
 }
@@ -117,9 +124,10 @@ async fn keep_reading(
     settings: Settings,
     in_use: watch::Sender<FileDigest>,
     mut seen: Option<(SystemTime, u64)>,
+    beat: Beat,
 ) {
     loop {
-        tokio::time::sleep(config.interval).await;
+        beat.sleep(config.interval).await;
         let now = modified(&config.path);
         if now == seen {
             continue;

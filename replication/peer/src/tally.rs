@@ -107,12 +107,16 @@ pub async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> Result<
 /// Returns when a cluster that passed the check no longer does. Its open streams must then close.
 /// A failure that may be transient is no reason for that.
 pub async fn until_rejected(remotes: &Remotes, cluster: &ClusterName) -> Doubt {
+    let Some(tallies) = remotes.tallies() else {
+        return std::future::pending().await;
+    };
     loop {
-        tokio::time::sleep(EVERY).await;
+        // The streams of all shards wake together, and share one check.
+        tokio::time::sleep_until(tallies.beat.next(EVERY)).await;
         if !announces_tally(remotes, cluster) {
             continue;
         }
-        match check_within(remotes, cluster, EVERY).await {
+        match check_within(remotes, cluster, EVERY / 2).await {
             Ok(()) => {}
             Err(Doubt::Unknown(status)) if is_passing(&status) => {}
             Err(doubt) => return doubt,

@@ -7,6 +7,7 @@ use cluster_rpc::{
     INTERNAL_MESSAGE_BYTES_MAX, Traffic,
     multiplex::{self, Multiplexer},
 };
+use cluster_runtime::Beat;
 use futures::{
     StreamExt,
     future::BoxFuture,
@@ -64,7 +65,7 @@ pub(super) struct Opened {
 /// What the streams of this host share.
 pub(super) struct Transport {
     links: Mutex<HashMap<ClusterName, Link>>,
-    started: Instant,
+    beat: Beat,
 }
 
 struct Link {
@@ -90,16 +91,14 @@ impl Transport {
     pub fn new() -> Self {
         Self {
             links: Mutex::default(),
-            started: Instant::now(),
+            beat: Beat::start(),
         }
     }
 
     /// Returns the next multiple of `period`. It is the same for all streams, so their periodic
     /// acknowledgements share a message.
     pub fn next_beat(&self, period: Duration) -> Instant {
-        let now = Instant::now();
-        let passed = (now - self.started).as_nanos() % period.as_nanos().max(1);
-        now + period.saturating_sub(Duration::from_nanos(passed as u64))
+        self.beat.next(period)
     }
 
     /// Opens a stream. `headers` are those that differ between the streams to one cluster.

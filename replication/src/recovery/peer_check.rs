@@ -6,7 +6,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use cluster_runtime::{Key, Settings, TaskKind, Tasks};
+use cluster_runtime::{Beat, Key, Settings, TaskKind, Tasks};
 use cluster_shard::Shards;
 use futures::future::{join_all, try_join_all};
 use namespaces::Namespace;
@@ -44,6 +44,7 @@ const PARALLEL: usize = 64;
 /// Blocks the shards' replicated namespaces immediately, and unblocks them in a task of the group.
 pub fn start(deps: RecoveryDeps, shards: Shards, settings: Settings, tasks: &Tasks) {
     shards.act_until(Instant::now());
+    let beat = tasks.beat();
     tasks.spawn_restarting(TaskKind::Background, "peer-check", move || {
         let (deps, shards, settings) = (deps.clone(), shards.clone(), settings.clone());
         async move {
@@ -59,7 +60,7 @@ pub fn start(deps: RecoveryDeps, shards: Shards, settings: Settings, tasks: &Tas
                 };
                 tokio::select! {
                     biased;
-                    () = renew_until_frozen(&shards) => {}
+                    () = renew_until_frozen(&shards, beat) => {}
                     () = merge => {}
                 }
                 tracing::info!("the process was frozen; checking the remote clusters");
@@ -81,12 +82,12 @@ impl Change {
     }
 }
 
-async fn renew_until_frozen(shards: &Shards) {
+async fn renew_until_frozen(shards: &Shards, beat: Beat) {
     let mut now = Instant::now();
     loop {
         let until = now + FROZEN_AFTER;
         shards.act_until(until);
-        sleep(RENEW_EVERY).await;
+        beat.sleep(RENEW_EVERY).await;
         now = Instant::now();
         if until <= now {
             return;

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_membership::{Cause, Member, Membership, Role, Withdrawal};
 use cluster_rpc::HistoryClient;
-use cluster_runtime::{TaskKind, Tasks};
+use cluster_runtime::{Beat, TaskKind, Tasks};
 use cluster_shard::Shards;
 use futures::future::join_all;
 use proto_messages::time;
@@ -38,17 +38,18 @@ pub(super) struct DatabaseWatch {
 
 impl DatabaseWatch {
     pub fn start(self, tasks: &Tasks) {
+        let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "database-watch", move || {
-            self.clone().run()
+            self.clone().run(beat)
         });
     }
 
-    async fn run(self) {
+    async fn run(self, beat: Beat) {
         let mut probation = PROBATION_MIN;
         loop {
             self.membership.rejoin(Cause::Database);
             let rejoined = Instant::now();
-            let roles = self.until_lost().await;
+            let roles = self.until_lost(beat).await;
             if PROBATION_MAX < rejoined.elapsed() {
                 probation = PROBATION_MIN;
             }
@@ -59,11 +60,16 @@ impl DatabaseWatch {
     }
 
     /// Returns the roles that other hosts can take.
-    async fn until_lost(&self) -> Vec<Role> {
+    async fn until_lost(&self, beat: Beat) -> Vec<Role> {
         let mut worked_at = Instant::now();
         let mut others_worked = false;
         loop {
-            sleep(CHECK_INTERVAL).await;
+            if others_worked {
+                // A shorter pause could count one commit of another host twice.
+                sleep(CHECK_INTERVAL).await;
+            } else {
+                beat.sleep(CHECK_INTERVAL).await;
+            }
             let roles = self.replaceable_roles();
             if roles.is_empty() {
                 worked_at = Instant::now();

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_membership::{Membership, Role};
 use cluster_runtime::{
-    Overload,
+    Beat, Overload,
     task::{TaskKind, Tasks},
 };
 use schema_store::{StoreError, cluster::ClusterStore};
@@ -70,12 +70,13 @@ impl Health {
     ) {
         self.look(store.as_ref(), &membership, &overload).await;
         let health = self.clone();
+        let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "health", move || {
             let (health, store, membership) = (health.clone(), store.clone(), membership.clone());
             let overload = overload.clone();
             async move {
                 health
-                    .keep_looking(store.as_ref(), &membership, &overload)
+                    .keep_looking(store.as_ref(), &membership, &overload, beat)
                     .await
             }
         });
@@ -86,13 +87,14 @@ impl Health {
         store: &dyn ClusterStore,
         membership: &Membership,
         overload: &Overload,
+        beat: Beat,
     ) {
         let mut hosts = membership.watch(Role::History);
         loop {
             tokio::select! {
                 biased;
                 _ = hosts.changed() => {}
-                () = tokio::time::sleep(ASK_EVERY) => {}
+                () = beat.sleep(ASK_EVERY) => {}
             }
             self.look(store, membership, overload).await;
         }

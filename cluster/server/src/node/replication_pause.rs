@@ -33,6 +33,7 @@ impl NodeContext {
     /// Logs when a pause begins, changes or ends, until `tasks` stops.
     pub(super) fn log_pauses(&self, tasks: &Tasks) {
         let (registry, clock) = (self.registry.clone(), self.env.clock.clone());
+        let beat = tasks.beat();
         tasks.spawn(TaskKind::Background, "replication-pauses", async move {
             let mut logged = BTreeMap::new();
             loop {
@@ -52,7 +53,7 @@ impl NodeContext {
                     tracing::info!(%namespace, "the replication pause has ended");
                 }
                 logged = paused;
-                tokio::time::sleep(LOG_INTERVAL).await;
+                beat.sleep(LOG_INTERVAL).await;
             }
         });
     }

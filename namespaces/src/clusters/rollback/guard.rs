@@ -59,6 +59,7 @@ impl RollbackGuard {
         );
         self.sync().await?;
         let guard = self.clone();
+        let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "rollback-guard", move || {
             let (guard, rollbacks, pending) = (guard.clone(), rollbacks.clone(), pending.clone());
             let (mut directory, mut counted) =
@@ -73,7 +74,7 @@ impl RollbackGuard {
                         biased;
                         () = host.suspected.notified() => {}
                         _ = directory.changed() => {}
-                        () = tokio::time::sleep(CHECK_EVERY) => {}
+                        () = beat.sleep(CHECK_EVERY) => {}
                     }
                     // The health check reports an unavailable store.
                     if let Err(error) = guard.sync().await {

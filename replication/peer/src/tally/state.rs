@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use cluster_runtime::Beat;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, maps::HashMap};
 use schema_store::queue::QueueStore;
@@ -37,6 +38,7 @@ pub enum Doubt {
 #[derive(Clone)]
 pub(crate) struct Tallies {
     pub(crate) store: Arc<dyn QueueStore>,
+    pub(super) beat: Beat,
     /// The inner lock is held while a cluster is asked.
     pub(super) asked: Arc<Mutex<HashMap<ClusterName, Arc<tokio::sync::Mutex<Asked>>>>>,
 }
@@ -61,6 +63,7 @@ impl Tallies {
     pub(crate) fn new(store: Arc<dyn QueueStore>) -> Self {
         Self {
             store,
+            beat: Beat::start(),
             asked: Arc::default(),
         }
     }
