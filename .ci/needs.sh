@@ -118,7 +118,7 @@ need_style_tools() {
 
 need_cargo_deny() { conda_install cargo-deny 0.19.0 cargo-deny; }
 
-need_temporal_server() { PYTHONPATH=scenarios/compat python3 -c 'import servers; servers.temporal_server()'; }
+need_temporal_server() { python3 -c 'from scenarios.compat import servers; servers.temporal_server()'; }
 
 need_opensearch() {
   command -v java >/dev/null || apt_install default-jre-headless
@@ -184,18 +184,19 @@ need_webui_server() { go -C scenarios/webui build -buildvcs=false -o "$WORK/webu
 
 need_trial_workers() {
   { command -v mvn && command -v javac; } >/dev/null || apt_install maven default-jdk-headless
-  PYTHONPATH=scenarios/trial python3 -c 'import pathlib, sys, workers
+  python3 -c 'import pathlib, sys
+from scenarios.trial import workers
 for build in workers.BUILDERS.values(): build(pathlib.Path(sys.argv[1]))' "$WORK"
 }
 
-need_rust_sdk_tests() { PYTHONPATH=scenarios/compat python3 -c 'import sdk_core; sdk_core.built()'; }
+need_rust_sdk_tests() { python3 -c 'from scenarios.compat import sdk_core; sdk_core.built()'; }
 
-need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'; }
+need_omes() { python3 -c 'from scenarios.compat import omes; omes.built()'; }
 
 # build_releases SLICE: builds these releases of scenarios/upgrade/releases.py.
 build_releases() {
   seed_target "$CACHE/releases/target"
-  PYTHONPATH=scenarios/upgrade python3 -c "from releases import RELEASES; [r.binary() for r in RELEASES[$1]]"
+  python3 -c "from scenarios.upgrade.releases import RELEASES; [r.binary() for r in RELEASES[$1]]"
 }
 
 need_last_release() { build_releases -1:; }

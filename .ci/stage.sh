@@ -11,10 +11,9 @@ source "$CI_DIR/environment.sh"
 source "$CI_DIR/needs.sh"
 export MERIDIAN_NO_SKIPS=1
 
-# check_deployment SCRIPT BINARY [ARGUMENT...]: runs a script of scenarios/deploy, with loopback only.
+# check_deployment MODULE BINARY [ARGUMENT...]: runs a module of scenarios/deploy, with loopback only.
 check_deployment() {
-  MERIDIAN_BIN=$2 PYTHONPATH=scenarios/python:scenarios/frozen:scenarios/manual no_proxy='*' \
-    unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
+  MERIDIAN_BIN=$2 no_proxy='*' unshare --net --mount "$PYTHON" -m "scenarios.deploy.$1" "${@:3}"
 }
 
 # go_vet PATTERN...: go vet checks whole packages, so its findings in unlinted files are dropped.

@@ -10,21 +10,13 @@ check_rustfmt() {
   cargo fmt --all --check && cargo fmt --check --manifest-path scenarios/sdk/Cargo.toml &&
     cargo fmt --check --manifest-path scenarios/sdk/descriptors/Cargo.toml
 }
-check_links() { "$PYTHON" scenarios/manual/links.py; }
+check_links() { "$PYTHON" -m scenarios.manual.links; }
 check_ruff() { linted_files '*.py' | xargs -r -d '\n' "$PYTHON" -m ruff check --quiet --no-cache --target-version py311; }
 check_shellcheck() { linted_files '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources; }
 
-# One call for each folder, because scripts in different folders share names such as run.py.
-# The calls share a cache, so that only the first one analyses the SDK.
 check_mypy() {
-  local files folder status=0
-  local imported=scenarios/python:scenarios/frozen:scenarios/compat:scenarios/interop:scenarios/upgrade:scenarios/webui:scenarios/visibility:scenarios/manual
-  files=$(linted_files '*.py' ':!*/tests/*' ':!*/test_*.py' ':!*_test.py' | sed 's|^|./|')
-  for folder in $(xargs -r dirname <<<"$files" | sort -u); do
-    grep -x "$folder/[^/]*" <<<"$files" | MYPYPATH=$imported xargs "$PYTHON" -m mypy \
-      --cache-dir "$CACHE/mypy" --disallow-untyped-defs --follow-imports silent --no-error-summary || status=1
-  done
-  return "$status"
+  linted_files '*.py' ':!*/tests/*' ':!*/test_*.py' ':!*_test.py' | xargs -r -d '\n' "$PYTHON" -m mypy \
+    --config-file scenarios/pyproject.toml --cache-dir "$CACHE/mypy" --no-error-summary
 }
 
 check_gofmt() {

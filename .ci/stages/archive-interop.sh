@@ -4,6 +4,6 @@ needs python object-stores temporal-server temporal-cli debug
 
 run() {
   local temporal
-  temporal=$(PYTHONPATH=scenarios/compat python3 -c 'import servers; print(servers.temporal_server())')
-  MERIDIAN_BIN=$DEBUG_BIN TEMPORAL_SERVER=$temporal "$PYTHON" scenarios/archival/run.py temporal
+  temporal=$(python3 -c 'from scenarios.compat import servers; print(servers.temporal_server())')
+  MERIDIAN_BIN=$DEBUG_BIN TEMPORAL_SERVER=$temporal "$PYTHON" -m scenarios.archival.run temporal
 }

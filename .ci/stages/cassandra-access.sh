@@ -4,5 +4,5 @@ needs cassandra cassandra-server postgres python
 
 run() {
   export MERIDIAN_BIN="$CASSANDRA_TARGET/debug/meridian"
-  with_log "$PYTHON" scenarios/cassandra/run.py access
+  with_log "$PYTHON" -m scenarios.cassandra.run access
 }

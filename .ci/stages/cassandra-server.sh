@@ -6,5 +6,5 @@ run() {
   if "$DEBUG_BIN" server --config docs/samples/cassandra.yaml --check 2>"$WORK/check.log"; then fail 'a default build accepts Cassandra'; fi
   grep -e '--features cassandra' "$WORK/check.log" || fail_with_log "$WORK/check.log" 'a default build does not name the feature'
   export MERIDIAN_BIN="$CASSANDRA_TARGET/debug/meridian"
-  with_log "$PYTHON" scenarios/cassandra/run.py smoke
+  with_log "$PYTHON" -m scenarios.cassandra.run smoke
 }

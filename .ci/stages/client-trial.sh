@@ -3,5 +3,5 @@ stage alone 'Python, Go and Java clients with default retries get no error in sw
 needs postgres debug python haproxy trial-workers
 
 run() {
-  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/trial/client_errors.py --via haproxy --switchovers 4
+  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.trial.client_errors --via haproxy --switchovers 4
 }

@@ -2,4 +2,4 @@
 stage waits 'the console in Chromium: a switchover, a plan, forced and automatic failover, and the ledger'
 needs debug browser
 
-run() { MERIDIAN_BIN=$DEBUG_BIN PYTHONPATH=scenarios/webui "$PYTHON" scenarios/console/run.py --out "$WORK"; }
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.console.run --out "$WORK"; }

@@ -7,7 +7,7 @@ run() {
   with_clippy start_up cargo run -- up
   cat "$WORK/up.out"
   grep -q 'this build is not optimised' "$WORK/up.log" || fail 'up did not say that its build is not optimised'
-  PATH="${DEBUG_BIN%/*}:$PATH" "$PYTHON" scenarios/python/first_run.py "$WORK/up.out" \
+  PATH="${DEBUG_BIN%/*}:$PATH" "$PYTHON" -m scenarios.python.first_run "$WORK/up.out" \
     || fail_with_log "$WORK/up.log" 'the first workflow failed'
   stop_up
 }

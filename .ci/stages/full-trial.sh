@@ -3,5 +3,5 @@ stage waits 'the application trial with every fault, and with Python, Go and Jav
 needs postgres debug python haproxy trial-workers
 
 run() {
-  printf '%s\n' python go java | MERIDIAN_BIN=$DEBUG_BIN for_each_line "$PYTHON" scenarios/trial/run.py --sdk
+  printf '%s\n' python go java | MERIDIAN_BIN=$DEBUG_BIN for_each_line "$PYTHON" -m scenarios.trial.run --sdk
 }

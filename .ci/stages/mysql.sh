@@ -11,5 +11,5 @@ store_tests() {
 run() {
   store_tests "$(command -v mysqld)"
   store_tests /usr/sbin/mariadbd
-  MERIDIAN_BIN=$DEBUG_BIN with_log "$PYTHON" scenarios/mysql/run.py smoke
+  MERIDIAN_BIN=$DEBUG_BIN with_log "$PYTHON" -m scenarios.mysql.run smoke
 }

@@ -2,4 +2,4 @@
 stage waits 'upgrades from the earlier releases under SDK load'
 needs postgres debug python older-releases
 
-run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/upgrade/run.py --from older; }
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.upgrade.run --from older; }

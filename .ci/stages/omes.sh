@@ -3,6 +3,6 @@ stage waits 'the omes scenarios, with the Go SDK'
 needs debug python omes
 
 run() {
-  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/compat/suites.py --suite go --on meridian --check \
+  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.compat.suites --suite go --on meridian --check \
     || fail_with_log "$CACHE/compat/suites/temporalio-omes-in-go/meridian/output" 'an omes scenario failed'
 }

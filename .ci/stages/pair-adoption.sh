@@ -3,6 +3,6 @@ stage alone 'pair apply on a running pair from 0.5.0, and the replacement of a l
 needs python iproute debug last-release
 
 run() {
-  local find='from releases import RELEASES; print(next(r for r in RELEASES if r.commit == "34468f81").binary())'
-  check_deployment adoption "$DEBUG_BIN" "$(PYTHONPATH=scenarios/upgrade python3 -c "$find")"
+  local find='from scenarios.upgrade.releases import RELEASES; print(next(r for r in RELEASES if r.commit == "34468f81").binary())'
+  check_deployment adoption "$DEBUG_BIN" "$(python3 -c "$find")"
 }

@@ -3,5 +3,5 @@ stage alone 'the guides from Temporal Server to an armed pair, and each job of i
 needs python deploy-packages postgres haproxy iproute systemd debug temporal-server
 
 run() {
-  check_deployment lifecycle "$DEBUG_BIN" "$(PYTHONPATH=scenarios/compat python3 -c 'import servers; print(servers.temporal_server())')"
+  check_deployment lifecycle "$DEBUG_BIN" "$(python3 -c 'from scenarios.compat import servers; print(servers.temporal_server())')"
 }

@@ -2,4 +2,4 @@
 stage waits "the Rust SDK's integration tests"
 needs debug python rust-sdk-tests
 
-run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/compat/suites.py --on meridian --check; }
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.compat.suites --on meridian --check; }

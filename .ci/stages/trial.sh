@@ -3,6 +3,6 @@ stage waits 'the short application trial: Python workers get correct results thr
 needs postgres debug python haproxy
 
 run() {
-  "$PYTHON" -m unittest discover -s scenarios/trial
-  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/trial/run.py --short
+  "$PYTHON" -m unittest discover -t . -s scenarios/trial
+  MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.trial.run --short
 }

@@ -2,4 +2,4 @@
 stage waits 'upgrades from the last release under SDK load'
 needs postgres debug python last-release
 
-run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/upgrade/run.py --from last; }
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.upgrade.run --from last; }

@@ -6,14 +6,11 @@ Needs minio, openssl, libfaketime, the `temporal` CLI, botocore, gcp-storage-emu
 import argparse
 import asyncio
 import importlib
-import sys
 import tempfile
 from pathlib import Path
 
-SCENARIOS = Path(__file__).resolve().parents[1]
-sys.path += [str(SCENARIOS / folder) for folder in ("archival/tests", "python", "upgrade")]
-
-from program import run_and_exit
+from scenarios.archival.tests.rig import Rig
+from scenarios.python.program import run_and_exit
 
 TESTS = ["reads", "temporal", "kills", "failover", "memory"]
 
@@ -24,8 +21,8 @@ def main() -> int:
     parser.add_argument("--port", type=int, default=23000, help="the first of 200 ports; a multiple of 100")
     arguments = parser.parse_args()
     for name in arguments.tests:
-        with tempfile.TemporaryDirectory() as folder, importlib.import_module("rig").Rig(Path(folder), arguments.port) as rig:
-            asyncio.run(importlib.import_module(f"test_{name}").run(rig))
+        with tempfile.TemporaryDirectory() as folder, Rig(Path(folder), arguments.port) as rig:
+            asyncio.run(importlib.import_module(f"scenarios.archival.tests.test_{name}").run(rig))
         print(f"{name} passed", flush=True)
     return 0
 

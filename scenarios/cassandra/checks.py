@@ -5,11 +5,11 @@ import re
 import signal
 import subprocess
 import sys
-from pathlib import Path
 
 from cassandra.auth import PlainTextAuthProvider  # type: ignore
-from nodes import Nodes, servers
-from stack import (
+
+from scenarios.cassandra.nodes import Nodes
+from scenarios.cassandra.stack import (
     ROLES,
     Cluster,
     eventually,
@@ -19,9 +19,8 @@ from stack import (
     succeed,
     wait_until,
 )
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "frozen"))
-from stores import postgres_server
+from scenarios.compat import servers
+from scenarios.frozen.stores import postgres_server
 
 ONE_REPLICA = "replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}"
 
@@ -41,7 +40,7 @@ def sample(nodes: Nodes, port: int, options: list[str]) -> None:
     fail("nodetool snapshot", "backup", *config, "--to", str(nodes.folder / "backup"))
     with running([servers.meridian(), "server", *config], nodes.folder / "sample.log", port):
         eventually("namespace", "register", "--address", address, "--namespace", "default")
-        subprocess.run([sys.executable, servers.ROOT / "scenarios/python/smoke.py", "--address", address, *options], check=True)
+        subprocess.run([sys.executable, "-m", "scenarios.python.smoke", "--address", address, *options], check=True)
     for command in ["status", "upgrade", "restored"]:
         print(succeed("schema", command, *config), end="")
     nodes.cql("INSERT INTO meridian.schema_steps (part, version, min_format_level) VALUES (0, 99, 99)")

@@ -5,9 +5,10 @@ import re
 import subprocess
 import time
 
-from checks import ONE_REPLICA
-from nodes import Nodes, servers
-from stack import Cluster, eventually, run_workflows, succeed
+from scenarios.cassandra.checks import ONE_REPLICA
+from scenarios.cassandra.nodes import Nodes
+from scenarios.cassandra.stack import Cluster, eventually, run_workflows, succeed
+from scenarios.compat import servers
 
 # Both servers get these, so that no quota limits the result.
 QUOTAS = ["frontend.rps", "frontend.namespaceRPS"]

@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,8 +10,7 @@ from typing import Any
 
 from cassandra.cluster import Cluster  # type: ignore
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-import servers
+from scenarios.compat import servers
 
 TOOLS = Path(os.environ.get("CACHE", Path.home() / ".cache/meridian")) / "tools"
 # Cassandra 4.1 does not run on Java 17.

@@ -21,9 +21,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-import checks
-import measure
-from nodes import JAVA, Nodes, servers
+from scenarios.cassandra import checks, measure
+from scenarios.cassandra.nodes import JAVA, Nodes
+from scenarios.compat import servers
 
 # The signal that each drill sends to a node.
 DRILLS = {"node-killed": signal.SIGKILL, "node-frozen": signal.SIGSTOP}

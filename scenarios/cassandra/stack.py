@@ -9,7 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from nodes import Nodes, servers
+from scenarios.cassandra.nodes import Nodes
+from scenarios.compat import servers
 
 ROLES = ["frontend", "history", "matching", "worker"]
 

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-import releases
+from scenarios.upgrade import releases
 
 
 def current(profile: str) -> Path:

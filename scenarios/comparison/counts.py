@@ -4,7 +4,7 @@ import re
 import subprocess
 from collections import Counter
 
-from production_pair import Pair
+from scenarios.comparison.production_pair import Pair
 
 RECORD = re.compile(r"rmgr: (?P<kind>\w+) +len \(rec/tot\): *(?P<bytes>\d+).* tx: *(?P<transaction>\d+),.*? desc: (?P<action>\w+).*? rel \d+/(?P<database>\d+)/")
 

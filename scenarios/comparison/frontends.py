@@ -9,10 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import servers
-import usage
-from cases import LONE, PAIR, Case, CaseFailed
-from clusters import (
+from scenarios.comparison import usage
+from scenarios.comparison.cases import LONE, PAIR, Case, CaseFailed
+from scenarios.compat import servers
+from scenarios.frozen.stores import Postgres
+from scenarios.interop.clusters import (
     HERE,
     MERIDIAN,
     NAMES,
@@ -23,7 +24,6 @@ from clusters import (
     connect,
     until,
 )
-from stores import Postgres
 
 NAMESPACE = "default"
 QUOTAS = [

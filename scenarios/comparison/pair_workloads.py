@@ -8,13 +8,13 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from statistics import median
 
-import servers
-import usage
-from cases import CaseFailed
-from clusters import NAMES, accepted
-from counts import WorkMeter
-from frontends import NAMESPACE, bench
-from production_pair import Pair
+from scenarios.comparison import usage
+from scenarios.comparison.cases import CaseFailed
+from scenarios.comparison.counts import WorkMeter
+from scenarios.comparison.frontends import NAMESPACE, bench
+from scenarios.comparison.production_pair import Pair
+from scenarios.compat import servers
+from scenarios.interop.clusters import NAMES, accepted
 
 Figures = dict[str, float]
 

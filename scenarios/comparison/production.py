@@ -10,21 +10,16 @@ import tempfile
 from pathlib import Path
 from statistics import median
 
-HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / folder) for folder in ["compat", "python", "frozen", "interop", "upgrade"]]
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
 
-import servers
-from program import run_and_exit
+servers.in_environment(Path(__file__).with_name("requirements.txt"), ("temporalio", "matplotlib"))
 
-servers.in_environment(HERE / "requirements.txt", ("temporalio", "matplotlib"))
-
-import builds
-import pair_workloads
-import report
-from cases import SERVERS, CaseFailed
-from production_pair import production_pair
-from run import executable, positive, prepare_process, subset_of
-from stores import postgres_server
+from scenarios.comparison import builds, pair_workloads, report
+from scenarios.comparison.cases import SERVERS, CaseFailed
+from scenarios.comparison.production_pair import production_pair
+from scenarios.comparison.run import executable, positive, prepare_process, subset_of
+from scenarios.frozen.stores import postgres_server
 
 # Temporal keeps a pool for each service and store. The counts are read from the log.
 POSTGRES_OPTIONS = "-c max_connections=400 -c shared_buffers=512MB -c wal_keep_size=512MB"

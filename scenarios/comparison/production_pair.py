@@ -8,11 +8,18 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import servers
-from cases import CaseFailed
-from clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, until
-from frontends import NAMESPACE, TEMPORAL_SETTINGS, on_postgres
-from stores import Postgres
+from scenarios.comparison.cases import CaseFailed
+from scenarios.comparison.frontends import NAMESPACE, TEMPORAL_SETTINGS, on_postgres
+from scenarios.compat import servers
+from scenarios.frozen.stores import Postgres
+from scenarios.interop.clusters import (
+    MERIDIAN,
+    NAMES,
+    Cluster,
+    Pairing,
+    accepted,
+    until,
+)
 
 # Longer than the timeouts of the workloads, whose timers would otherwise read deleted runs.
 RETENTION_SECONDS = 15

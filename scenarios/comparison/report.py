@@ -6,10 +6,11 @@ from pathlib import Path
 from statistics import median
 
 import matplotlib
-from cases import LONE, METRICS, PAIR, SERVERS, STORES, Case, Run
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch
+
+from scenarios.comparison.cases import LONE, METRICS, PAIR, SERVERS, STORES, Case, Run
 
 # Okabe and Ito's palette, which stays distinct with colour blindness.
 COLOURS = {"meridian": "#0072b2", "baseline": "#56b4e9", "temporal": "#e69f00", "restate": "#009e73"}

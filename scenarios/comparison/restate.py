@@ -11,9 +11,9 @@ import time
 import urllib.request
 from pathlib import Path
 
-import servers
-import usage
-from cases import LONE, RESTATE_STEPS, Case, CaseFailed
+from scenarios.comparison import usage
+from scenarios.comparison.cases import LONE, RESTATE_STEPS, Case, CaseFailed
+from scenarios.compat import servers
 
 SOURCE = Path(__file__).resolve().parent / "restate"
 INSTALLED = servers.CACHE / "restate"
@@ -37,11 +37,11 @@ def install() -> None:
 def measure(case: Case, duration: float, folder: Path) -> dict[str, float]:
     # Without the user's variables, so that no proxy or Restate setting applies.
     environment = {
-        "PATH": os.environ["PATH"], "HOME": str(Path.home()), "PYTHONPATH": str(servers.HERE),
+        "PATH": os.environ["PATH"], "HOME": str(Path.home()),
         "RESTATE_DISABLE_TELEMETRY": "true", "RESTATE_LOG_FILTER": "warn", "RESTATE_LOGGING": "WARN", "NO_COLOR": "1",
     }
-    command = [*ISOLATED, sys.executable, str(Path(__file__).resolve()), case.workload, str(case.in_flight), str(duration)]
-    result = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+    command = [*ISOLATED, sys.executable, "-m", __name__, case.workload, str(case.in_flight), str(duration), str(folder.resolve())]
+    result = subprocess.run(command, cwd=servers.ROOT, env=environment, capture_output=True, text=True, check=False)
     if result.returncode:
         logs = "".join(log.read_text()[-500:] for log in folder.glob("*.log"))
         raise CaseFailed(f"{result.stderr[-1000:]}{logs}")
@@ -97,4 +97,5 @@ def load(case: Case, seconds: float) -> dict[str, float]:
 
 
 if __name__ == "__main__":
+    os.chdir(sys.argv[4])
     print(json.dumps(measure_isolated(Case("sqlite", sys.argv[1], "restate", int(sys.argv[2])), float(sys.argv[3]))))

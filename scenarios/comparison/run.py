@@ -14,20 +14,23 @@ import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / folder) for folder in ["compat", "python", "frozen", "interop", "upgrade"]]
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
 
-import servers
-from program import run_and_exit
+servers.in_environment(Path(__file__).with_name("requirements.txt"), ("temporalio", "matplotlib"))
 
-servers.in_environment(HERE / "requirements.txt", ("temporalio", "matplotlib"))
-
-import builds
-import frontends
-import report
-import restate
-from cases import PAIR, SERVERS, STORES, WORKLOADS, Case, CaseFailed, Run, schedule
-from stores import postgres_server
+from scenarios.comparison import builds, frontends, report, restate
+from scenarios.comparison.cases import (
+    PAIR,
+    SERVERS,
+    STORES,
+    WORKLOADS,
+    Case,
+    CaseFailed,
+    Run,
+    schedule,
+)
+from scenarios.frozen.stores import postgres_server
 
 
 def subset_of(choices: Iterable[str]) -> Callable[[str], list[str]]:

@@ -11,16 +11,15 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from run import executable, positive, prepare_process, run_and_exit
+from scenarios.comparison.run import executable, positive, prepare_process, run_and_exit
 
 # isort: split
-import builds
-import frontends
-import usage
-from cases import CaseFailed
-from clusters import MERIDIAN, Cluster, Pairing, accepted, until
-from stores import postgres_server
 from temporalio.client import Client
+
+from scenarios.comparison import builds, frontends, usage
+from scenarios.comparison.cases import CaseFailed
+from scenarios.frozen.stores import postgres_server
+from scenarios.interop.clusters import MERIDIAN, Cluster, Pairing, accepted, until
 
 SOAK_WORKLOADS = ["w1", "w2", "w3", "w5"]
 # Runs to open between two progress lines.

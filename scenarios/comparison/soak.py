@@ -14,19 +14,18 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import median
 
-# This import also prepares the path and the packages.
-from production import POSTGRES_OPTIONS
+# This import also installs missing packages.
+from scenarios.comparison.production import POSTGRES_OPTIONS
 
 # isort: split
-import builds
-import soak_load
-import usage
-from frontends import NAMESPACE, bench
 from matplotlib.figure import Figure
-from production_pair import Pair, production_pair
-from program import run_and_exit
-from run import executable, positive, prepare_process
-from stores import postgres_server
+
+from scenarios.comparison import builds, soak_load, usage
+from scenarios.comparison.frontends import NAMESPACE, bench
+from scenarios.comparison.production_pair import Pair, production_pair
+from scenarios.comparison.run import executable, positive, prepare_process
+from scenarios.frozen.stores import postgres_server
+from scenarios.python.program import run_and_exit
 
 # The run has 30 periods of equal length. The burst's timers start, fire and expire within its periods.
 PERIODS = range(30)

@@ -8,9 +8,6 @@ import time
 from collections.abc import Iterator
 from datetime import timedelta
 
-from cases import CaseFailed
-from clusters import Cluster, until
-from production_pair import Pair
 from temporalio.api.command.v1 import (
     Command,
     CompleteWorkflowExecutionCommandAttributes,
@@ -23,6 +20,10 @@ from temporalio.api.workflowservice.v1 import (
 )
 from temporalio.client import Client
 from temporalio.common import Priority
+
+from scenarios.comparison.cases import CaseFailed
+from scenarios.comparison.production_pair import Pair
+from scenarios.interop.clusters import Cluster, until
 
 STARVED = "starved"
 URGENT_BACKLOG = 50

@@ -6,11 +6,9 @@ import json
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
-
-import servers
-from program import run_and_exit
-from servers import CACHE
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
+from scenarios.compat.servers import CACHE
 
 ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
 # What is off by default on both servers, and has cases.
@@ -30,11 +28,11 @@ async def record(address: str, only: str) -> dict:
     import logging
     import uuid
 
-    import steps
-    from cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
-    from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
-    from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
-    from cases import field_reports, newer_api, releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
+    from scenarios.compat import steps
+    from scenarios.compat.cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
+    from scenarios.compat.cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
+    from scenarios.compat.cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
+    from scenarios.compat.cases import field_reports, newer_api, releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()
@@ -86,7 +84,7 @@ def main() -> None:
     two.add_argument("meridian", type=Path)
     arguments = parser.parse_args()
     servers.in_environment()
-    from compare import report
+    from scenarios.compat.compare import report
 
     if arguments.command == "record":
         write(arguments.file, arguments.address, arguments.only)

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from servers import CACHE, HERE, lacks
+from scenarios.compat.servers import CACHE, HERE, lacks
 
 NAME = "temporalio/omes in Go"
 # A scenario adds them itself and uses them at once, which is too soon for a server that caches namespaces.

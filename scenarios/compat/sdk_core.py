@@ -9,7 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from servers import CACHE, ROOT
+from scenarios.compat.servers import CACHE, ROOT
 
 VERSION = "0.10.1"
 NAME = f"Rust, temporalio-sdk-core {VERSION}"

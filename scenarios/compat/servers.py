@@ -38,7 +38,7 @@ def in_environment(requirements: Path = ROOT / "scenarios/python/requirements.tx
             print("installing the Python SDK", file=sys.stderr)
             subprocess.run([sys.executable, "-m", "venv", str(CACHE / "venv")], check=True)
         subprocess.run([python, "-m", "pip", "install", "--quiet", "-r", str(requirements)], check=True)
-        os.execv(python, [str(python), *sys.argv])
+        os.execv(python, [str(python), *sys.orig_argv[1:]])
 
 
 @functools.cache

@@ -14,13 +14,11 @@ import tomllib
 from pathlib import Path
 from xml.etree import ElementTree
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
-
-import omes
-import sdk_core
-import servers
-from program import run_and_exit
-from servers import CACHE, HERE, ROOT
+from scenarios.compat import omes
+from scenarios.compat import sdk_core
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
+from scenarios.compat.servers import CACHE, HERE, ROOT
 
 PLAN = tomllib.loads((HERE / "suites.toml").read_text())
 BEGIN, END = "<!-- made by cargo xtask compat -->\n", "<!-- end -->\n"

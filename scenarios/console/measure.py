@@ -11,7 +11,7 @@ import tempfile
 import time
 import urllib.request
 
-from secured import CLUSTER_STEP, HTTP_OFFSET, http
+from scenarios.console.secured import CLUSTER_STEP, HTTP_OFFSET, http
 
 REQUESTS = 10
 SETTLE_SECONDS = 600

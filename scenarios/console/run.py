@@ -12,9 +12,10 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from secured import NAMES, TIMEOUT, Cluster, Issuer, Witness, wait_for
 from selenium.webdriver.common.keys import Keys
-from viewer import Viewer
+
+from scenarios.console.secured import NAMES, TIMEOUT, Cluster, Issuer, Witness, wait_for
+from scenarios.console.viewer import Viewer
 
 # Markup, shell syntax and the separators of a query.
 HOSTILE = "<img src=x onerror=alert(1)> it's \"$(true)\" &a=b"

@@ -4,8 +4,8 @@ import shutil
 import urllib.parse
 from pathlib import Path
 
-from browser import Browser
-from secured import Cluster
+from scenarios.console.secured import Cluster
+from scenarios.webui.browser import Browser
 
 DESKTOP, PHONE = 1280, 390
 

@@ -6,8 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from console import check_console
-from harness import (
+from scenarios.deploy.console import check_console
+from scenarios.deploy.harness import (
     DEPLOY,
     LOGS,
     get,
@@ -19,8 +19,8 @@ from harness import (
     switch_over,
     wait_for,
 )
-from kube import Kubernetes
-from stores import postgres_server
+from scenarios.deploy.kube import Kubernetes
+from scenarios.frozen.stores import postgres_server
 
 CHART = DEPLOY / "helm/meridian"
 

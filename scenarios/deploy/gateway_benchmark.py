@@ -12,9 +12,6 @@ import time
 from pathlib import Path
 
 import yaml
-from harness import MERIDIAN, ROOT, Sandbox, get, meridian, sandbox, wait_for
-from program import run_and_exit
-from stores import postgres_server
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice.v1 import (
     DescribeTaskQueueRequest,
@@ -22,6 +19,18 @@ from temporalio.api.workflowservice.v1 import (
 )
 from temporalio.client import Client
 from temporalio.service import WorkflowService
+
+from scenarios.deploy.harness import (
+    MERIDIAN,
+    ROOT,
+    Sandbox,
+    get,
+    meridian,
+    sandbox,
+    wait_for,
+)
+from scenarios.frozen.stores import postgres_server
+from scenarios.python.program import run_and_exit
 
 FRONTEND = "127.0.0.1:7233"
 GATEWAY = "127.0.0.1:7240"

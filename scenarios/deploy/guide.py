@@ -11,10 +11,19 @@ import urllib.request
 from functools import partial
 from pathlib import Path
 
-from harness import LOGS, MERIDIAN, ROOT, get, meridian, run, sandbox, wait_for
-from hosts import BRIDGE, SUBNET, Host, Network
-from page import Page, blocks
-from stores import Postgres, postgres_server
+from scenarios.deploy.harness import (
+    LOGS,
+    MERIDIAN,
+    ROOT,
+    get,
+    meridian,
+    run,
+    sandbox,
+    wait_for,
+)
+from scenarios.deploy.hosts import BRIDGE, SUBNET, Host, Network
+from scenarios.frozen.stores import Postgres, postgres_server
+from scenarios.manual.page import Page, blocks
 
 GUIDE = ROOT / "docs/guides/connect-clusters.md"
 COMMANDS_MAX = 6

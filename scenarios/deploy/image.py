@@ -10,8 +10,8 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from console import check_console
-from harness import (
+from scenarios.deploy.console import check_console
+from scenarios.deploy.harness import (
     DEPLOY,
     LOGS,
     Sandbox,
@@ -24,7 +24,7 @@ from harness import (
     switch_over,
     wait_for,
 )
-from stores import postgres_server
+from scenarios.frozen.stores import postgres_server
 
 ADDRESSES = {"west": "127.0.1.1", "east": "127.0.2.1"}
 HEALTH_CHECKS = ["temporal operator cluster health", "tctl --address west:7233 workflow list", "nc -z west 7233"]

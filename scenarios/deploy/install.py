@@ -3,7 +3,16 @@
 import json
 import os
 
-from harness import LOGS, MERIDIAN, ROOT, meridian, sandbox, stop, switch_over, wait_for
+from scenarios.deploy.harness import (
+    LOGS,
+    MERIDIAN,
+    ROOT,
+    meridian,
+    sandbox,
+    stop,
+    switch_over,
+    wait_for,
+)
 
 if __name__ == "__main__":
     with sandbox() as box:

@@ -19,10 +19,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import application
-import document
 import yaml
-from guide import (
+
+from scenarios.deploy import application
+from scenarios.deploy.guide import (
     PASSWORD,
     certificate,
     create_databases,
@@ -30,9 +30,10 @@ from guide import (
     profile,
     require_failure,
 )
-from harness import LOGS, ROOT, meridian, run, sandbox, stop, wait_for
-from hosts import Network
-from page import Page
+from scenarios.deploy.harness import LOGS, ROOT, meridian, run, sandbox, stop, wait_for
+from scenarios.deploy.hosts import Network
+from scenarios.manual import document
+from scenarios.manual.page import Page
 
 MIGRATION = ROOT / "docs/guides/migrate-to-a-pair.md"
 MAINTENANCE = ROOT / "docs/guides/maintain-a-pair.md"

@@ -10,8 +10,18 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
-import pair
-from harness import (
+from temporalio.api.command.v1 import Command, FailWorkflowExecutionCommandAttributes
+from temporalio.api.enums.v1 import CommandType
+from temporalio.api.failure.v1 import Failure
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import (
+    PollWorkflowTaskQueueRequest,
+    RespondWorkflowTaskCompletedRequest,
+)
+from temporalio.client import Client
+
+from scenarios.deploy import pair
+from scenarios.deploy.harness import (
     DEPLOY,
     ROOT,
     Sandbox,
@@ -24,16 +34,7 @@ from harness import (
     switch_over,
     wait_for,
 )
-from program import run_and_exit
-from temporalio.api.command.v1 import Command, FailWorkflowExecutionCommandAttributes
-from temporalio.api.enums.v1 import CommandType
-from temporalio.api.failure.v1 import Failure
-from temporalio.api.taskqueue.v1 import TaskQueue
-from temporalio.api.workflowservice.v1 import (
-    PollWorkflowTaskQueueRequest,
-    RespondWorkflowTaskCompletedRequest,
-)
-from temporalio.client import Client
+from scenarios.python.program import run_and_exit
 
 ALERTS = DEPLOY / "monitoring/alerts.yaml"
 

@@ -3,7 +3,7 @@
 import subprocess
 from typing import Any
 
-from harness import MERIDIAN, Sandbox, get, meridian, wait_for
+from scenarios.deploy.harness import MERIDIAN, Sandbox, get, meridian, wait_for
 
 HOSTS = {"west": "127.0.0.1", "east": "127.0.0.2"}
 

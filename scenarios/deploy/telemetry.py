@@ -13,15 +13,24 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
 import grpc  # type: ignore[import-untyped]
-import pair
-from harness import LOGS, MERIDIAN, Sandbox, meridian, sandbox, stop, wait_for
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as otlp
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2_grpc as otlp_grpc
-from program import run_and_exit
-from stores import postgres_server
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
 from temporalio.client import Client
+
+from scenarios.deploy import pair
+from scenarios.deploy.harness import (
+    LOGS,
+    MERIDIAN,
+    Sandbox,
+    meridian,
+    sandbox,
+    stop,
+    wait_for,
+)
+from scenarios.frozen.stores import postgres_server
+from scenarios.python.program import run_and_exit
 
 CLIENT_SPAN = "0123456789abcdef"
 START, POLL, UNSAMPLED = ("a" * 32, "b" * 32, "c" * 32)

@@ -1,7 +1,16 @@
 """The state of workflows that every release can store."""
 
-from sample import DUE, NEVER, Sample, Workflow, command, event, payload, payloads
-from server import wait_until
+from scenarios.frozen.sample import (
+    DUE,
+    NEVER,
+    Sample,
+    Workflow,
+    command,
+    event,
+    payload,
+    payloads,
+)
+from scenarios.frozen.server import wait_until
 
 STARTED = event("WORKFLOW_EXECUTION_STARTED")
 SIGNALED = event("WORKFLOW_EXECUTION_SIGNALED")

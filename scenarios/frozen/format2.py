@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
-from format1 import SIGNALED, STARTED
-from sample import (
+from scenarios.frozen.format1 import SIGNALED, STARTED
+from scenarios.frozen.sample import (
     DUE,
     DUE_SECONDS,
     NEVER,
@@ -14,7 +14,7 @@ from sample import (
     payload,
     payloads,
 )
-from server import Json, wait_until
+from scenarios.frozen.server import Json, wait_until
 
 ORDERS = {"namespace": "orders"}
 

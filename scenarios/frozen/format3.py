@@ -3,9 +3,9 @@
 The parts of earlier formats also write its digests, checksums, callback keys and settings stamps.
 """
 
-from multi_cluster import register, wait_until_active
-from sample import Sample
-from server import wait_until
+from scenarios.frozen.multi_cluster import register, wait_until_active
+from scenarios.frozen.sample import Sample
+from scenarios.frozen.server import wait_until
 
 
 def deleted_namespace(sample: Sample) -> None:

@@ -9,11 +9,24 @@ import time
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
-from format1 import SIGNALED, STARTED
-from format2 import ORDERS, accept_with_workflow
-from multi_cluster import register, wait_until_active, wait_until_replicated
-from sample import DUE, DUE_SECONDS, NEVER, Sample, Workflow, command, payload, payloads
-from server import Cluster, Json, wait_until
+from scenarios.frozen.format1 import SIGNALED, STARTED
+from scenarios.frozen.format2 import ORDERS, accept_with_workflow
+from scenarios.frozen.multi_cluster import (
+    register,
+    wait_until_active,
+    wait_until_replicated,
+)
+from scenarios.frozen.sample import (
+    DUE,
+    DUE_SECONDS,
+    NEVER,
+    Sample,
+    Workflow,
+    command,
+    payload,
+    payloads,
+)
+from scenarios.frozen.server import Cluster, Json, wait_until
 
 SETTINGS = {"nexusoperation.enableStandalone": True}
 

@@ -6,10 +6,10 @@ replication tasks for buffered events and deletion requests.
 
 from functools import partial
 
-from format4 import COMPLETE
-from multi_cluster import register, wait_until_active
-from sample import Sample, Workflow, event, payloads
-from server import Json, wait_until
+from scenarios.frozen.format4 import COMPLETE
+from scenarios.frozen.multi_cluster import register, wait_until_active
+from scenarios.frozen.sample import Sample, Workflow, event, payloads
+from scenarios.frozen.server import Json, wait_until
 
 # A busy machine must not cause a takeover while the sample is written.
 SETTINGS = {"frontend.automaticFailoverTimeout": "10m"}

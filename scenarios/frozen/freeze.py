@@ -15,16 +15,11 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-import format1
-import format2
-import format3
-import format4
-import format5
-import multi_cluster
-from sample import DUE_SECONDS, Sample
-from server import Cluster
-from stores import Sqlite, Store, postgres_server
-from witness import Witness
+from scenarios.frozen import format1, format2, format3, format4, format5, multi_cluster
+from scenarios.frozen.sample import DUE_SECONDS, Sample
+from scenarios.frozen.server import Cluster
+from scenarios.frozen.stores import Sqlite, Store, postgres_server
+from scenarios.frozen.witness import Witness
 
 SAMPLES = Path(__file__).resolve().parents[2] / "cluster/meridian/tests/samples/frozen"
 

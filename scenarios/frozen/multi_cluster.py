@@ -11,9 +11,9 @@
 import time
 from functools import partial
 
-from format1 import STARTED, delete
-from sample import NEVER, Sample, Workflow, event
-from server import Cluster, Json, wait_until
+from scenarios.frozen.format1 import STARTED, delete
+from scenarios.frozen.sample import NEVER, Sample, Workflow, event
+from scenarios.frozen.server import Cluster, Json, wait_until
 
 
 def register(cluster: Cluster, name: str, active: str = "") -> None:

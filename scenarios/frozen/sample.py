@@ -8,9 +8,9 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
-from server import Cluster, Json
-from stores import Store
-from witness import Witness
+from scenarios.frozen.server import Cluster, Json
+from scenarios.frozen.stores import Store
+from scenarios.frozen.witness import Witness
 
 # Every duration is one of these two, so that a sample behaves the same on any later date.
 DUE_SECONDS = 40

@@ -13,10 +13,11 @@ from pathlib import Path
 from typing import Any
 
 from google.protobuf.json_format import MessageToDict, ParseDict
-from stores import Store
 from temporalio.api.operatorservice import v1 as operator_service
 from temporalio.api.workflowservice import v1 as workflow_service
 from temporalio.service import ConnectConfig, RPCError, ServiceClient
+
+from scenarios.frozen.stores import Store
 
 Json = dict[str, Any]
 

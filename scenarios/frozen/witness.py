@@ -3,8 +3,8 @@
 import subprocess
 from pathlib import Path
 
-from server import ENVIRONMENT
-from stores import Sqlite
+from scenarios.frozen.server import ENVIRONMENT
+from scenarios.frozen.stores import Sqlite
 
 
 class Witness:

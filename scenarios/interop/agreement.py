@@ -6,10 +6,10 @@ import subprocess
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-import servers
-from clusters import HERE, Cluster
+from scenarios.compat import servers
+from scenarios.interop.clusters import HERE, Cluster
 from google.protobuf import json_format
-from steps import NOTHING
+from scenarios.compat.steps import NOTHING
 from temporalio.api.common.v1 import WorkflowExecution
 from temporalio.api.workflowservice.v1 import (
     DescribeWorkflowExecutionRequest,

@@ -6,14 +6,14 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import agreement
-import errands
-import workflows as basic
-from chores import Chore, Chores, Contested
-from clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
-from errands import Errands, Target
-from journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
-from operations import Shopping, add_endpoint
+from scenarios.interop import agreement
+from scenarios.interop import errands
+from scenarios.python import workflows as basic
+from scenarios.interop.chores import Chore, Chores, Contested
+from scenarios.interop.clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
+from scenarios.interop.errands import Errands, Target
+from scenarios.interop.journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
+from scenarios.interop.operations import Shopping, add_endpoint
 from temporalio.api.enums.v1 import TaskQueueType
 from temporalio.api.workflowservice.v1 import (
     DescribeTaskQueueRequest, GetWorkerVersioningRulesRequest, UpdateTaskQueueConfigRequest, UpdateWorkerVersioningRulesRequest)

@@ -3,8 +3,8 @@
 import uuid
 from datetime import timedelta
 
-from clusters import HERE, until
-from journey import STAGE
+from scenarios.interop.clusters import HERE, until
+from scenarios.interop.journey import STAGE
 from temporalio.api import workflowservice
 from temporalio.api.enums.v1 import ActivityExecutionStatus as Status
 from temporalio.client import Client

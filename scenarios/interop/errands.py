@@ -6,9 +6,9 @@ import contextlib
 from collections import Counter
 from datetime import timedelta
 
-import workflows as basic
-from clusters import HERE, until
-from journey import QUEUE, STAGE, Errand
+from scenarios.python import workflows as basic
+from scenarios.interop.clusters import HERE, until
+from scenarios.interop.journey import QUEUE, STAGE, Errand
 from temporalio.api import workflowservice
 from temporalio.api.enums.v1 import CallbackState, IndexedValueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest

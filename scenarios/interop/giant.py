@@ -5,8 +5,8 @@ import hashlib
 import time
 from datetime import timedelta
 
-from agreement import HERE
-from clusters import NAMES, Cluster, accepted, typed, until
+from scenarios.interop.agreement import HERE
+from scenarios.interop.clusters import NAMES, Cluster, accepted, typed, until
 from temporalio.api import workflowservice
 from temporalio.api.enums.v1 import CommandType
 from temporalio.client import Client

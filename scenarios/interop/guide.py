@@ -9,7 +9,7 @@ import textwrap
 import time
 from pathlib import Path
 
-from clusters import Refused
+from scenarios.interop.clusters import Refused
 
 # Indented lines that begin with a key are configuration; all others are commands.
 BLOCK, KEY = re.compile(r"(?m)(?:^    .*\n)+"), re.compile(r"[\w.]+:")

@@ -9,10 +9,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
-
-import servers
-from program import run_and_exit
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
 
 
 def main() -> None:
@@ -33,7 +31,7 @@ def main() -> None:
     logging.basicConfig(level=logging.CRITICAL)
     from temporalio.runtime import LoggingConfig, Runtime, TelemetryConfig
 
-    from clusters import MERIDIAN, SETTINGS, THRIFT, Pairing
+    from scenarios.interop.clusters import MERIDIAN, SETTINGS, THRIFT, Pairing
 
     # The SDK tells of everything that a move interrupts, and here that is wanted.
     Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=LoggingConfig(filter="off"))))
@@ -52,7 +50,7 @@ def main() -> None:
 
 
 async def play_all(pairings: list, jobs: int, port: int, folder: Path) -> list[dict]:
-    from cells import play
+    from scenarios.interop.cells import play
 
     turns = asyncio.Semaphore(jobs)
 

@@ -20,10 +20,10 @@ from temporalio.common import (
 from temporalio.exceptions import ApplicationError, ChildWorkflowError, TemporalError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-import servers
-import workflows as basic
-from clusters import Cluster, until
-from operations import Shop, Shopper
+from scenarios.compat import servers
+from scenarios.python import workflows as basic
+from scenarios.interop.clusters import Cluster, until
+from scenarios.interop.operations import Shop, Shopper
 
 QUEUE, GO_QUEUE = "journeys", "journeys-go"
 STAGE = SearchAttributeKey.for_int("Stage")

@@ -6,8 +6,8 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from clusters import Cluster, Refused
-from guide import Guide
+from scenarios.interop.clusters import Cluster, Refused
+from scenarios.interop.guide import Guide
 
 UNREACHABLE = 4
 

@@ -4,21 +4,18 @@ import argparse
 import asyncio
 import json
 import os
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
-
-import servers
-from program import run_and_exit
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
 
 servers.in_environment()
 
-import giant
-from agreement import HERE
-from clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, connect, typed, until
+from scenarios.interop import giant
+from scenarios.interop.agreement import HERE
+from scenarios.interop.clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, connect, typed, until
 from temporalio.client import Client
 
 

@@ -5,27 +5,24 @@ import asyncio
 import json
 import logging
 import re
-import sys
 import tempfile
 import textwrap
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
-
-import servers
-from program import run_and_exit
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
 
 servers.in_environment()
 
-import errands
-import pinned
-import timetable
-import workflows as basic
-from clusters import MERIDIAN, SETTINGS, Cluster, Pairing, accepted, has_moved
-from guide import Guide
-from journey import QUEUE, TRAVELLERS, Traveller, Workers, go_on, worker
-from kills import UNREACHABLE, Killer
-from operations import Shopping, add_endpoint
+from scenarios.interop import errands
+from scenarios.interop import pinned
+from scenarios.interop import timetable
+from scenarios.python import workflows as basic
+from scenarios.interop.clusters import MERIDIAN, SETTINGS, Cluster, Pairing, accepted, has_moved
+from scenarios.interop.guide import Guide
+from scenarios.interop.journey import QUEUE, TRAVELLERS, Traveller, Workers, go_on, worker
+from scenarios.interop.kills import UNREACHABLE, Killer
+from scenarios.interop.operations import Shopping, add_endpoint
 from temporalio.client import Client
 from temporalio.runtime import LoggingConfig, Runtime, TelemetryConfig
 

@@ -9,8 +9,8 @@ import uuid
 
 import nexusrpc
 import nexusrpc.handler as handler
-import workflows as basic
-from clusters import HERE, Cluster, until
+from scenarios.python import workflows as basic
+from scenarios.interop.clusters import HERE, Cluster, until
 from temporalio import nexus, workflow
 from temporalio.api.enums.v1 import PendingNexusOperationState
 from temporalio.api.operatorservice.v1 import CreateNexusEndpointRequest

@@ -5,9 +5,10 @@ import contextlib
 from collections.abc import AsyncIterator
 
 import temporalio.api.workflowservice.v1 as api
-import versioned
 from temporalio.api.deployment.v1 import WorkerDeploymentVersion
 from temporalio.client import Client
+
+from scenarios.python import versioned
 
 BUILDS = ["v1", "v2", "v3"]
 # One workflow of each kind finishes in Temporal after the move back, and one in Meridian at the end.

@@ -3,9 +3,6 @@
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 
-import workflows as basic
-from clusters import until
-from journey import QUEUE, STAGE
 from temporalio import workflow
 from temporalio.client import (
     Client,
@@ -21,6 +18,10 @@ from temporalio.client import (
 )
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
+
+from scenarios.interop.clusters import until
+from scenarios.interop.journey import QUEUE, STAGE
+from scenarios.python import workflows as basic
 
 TICKS = "ticks"
 ACTIONS = 10_000

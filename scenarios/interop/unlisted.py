@@ -5,20 +5,14 @@ import asyncio
 import contextlib
 import re
 import sqlite3
-import sys
 import tempfile
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
-
-import servers
-from program import run_and_exit
+from scenarios.compat import servers
+from scenarios.python.program import run_and_exit
 
 servers.in_environment()
 
-from clusters import HERE, MERIDIAN, Cluster, Pairing, accepted, until
-from guide import Guide
-from kills import Killer
 from temporalio.client import (
     Client,
     Schedule,
@@ -32,6 +26,10 @@ from temporalio.common import (
     TypedSearchAttributes,
 )
 from temporalio.service import RPCError, RPCStatusCode
+
+from scenarios.interop.clusters import HERE, MERIDIAN, Cluster, Pairing, accepted, until
+from scenarios.interop.guide import Guide
+from scenarios.interop.kills import Killer
 
 PAGE = servers.ROOT / "docs/guides/migration-inventory.md"
 UNLISTED = ["lost-open", "lost-closed", "lost, with | and é"]

@@ -14,10 +14,10 @@ from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 from pathlib import Path
 
-import processes
-from page import Page
-from pair import Cluster, Pair
-from processes import TIMEOUT, require, wait_for
+from scenarios.manual import processes
+from scenarios.manual.page import Page
+from scenarios.manual.pair import Cluster, Pair
+from scenarios.manual.processes import TIMEOUT, require, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 # Without the background resync, only the commands of the page can repair the standby.

@@ -14,9 +14,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-import document
-import processes
-from processes import TIMEOUT, Failure, require
+from scenarios.manual import document, processes
+from scenarios.manual.processes import TIMEOUT, Failure, require
 
 DIRECTIVE = re.compile(r"\s*<!--\s*(exit|file):?\s+(\S+)\s*-->\s*")
 # Blocks in these languages would look tested without being executed.

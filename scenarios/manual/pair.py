@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import processes
-from processes import TIMEOUT, Failure, require, wait_for
+from scenarios.manual import processes
+from scenarios.manual.processes import TIMEOUT, Failure, require, wait_for
 
 PORT = 7233
 HTTP_OFFSET = 10

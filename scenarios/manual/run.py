@@ -18,11 +18,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import FrameType
 
-import processes
-from cases import ROOT, RUNBOOKS, STANDALONE
-from page import Page, blocks
-from pair import PORT, Cluster, Pair
-from processes import Failure
+from scenarios.manual import processes
+from scenarios.manual.cases import ROOT, RUNBOOKS, STANDALONE
+from scenarios.manual.page import Page, blocks
+from scenarios.manual.pair import PORT, Cluster, Pair
+from scenarios.manual.processes import Failure
 
 # In `meridian up`.
 EAST_PORT = PORT + 100

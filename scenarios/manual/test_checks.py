@@ -1,4 +1,4 @@
-"""The runner and the link check must fail on broken pages. Run: python -m unittest discover -s scenarios/manual"""
+"""The runner and the link check must fail on broken pages. Run: python -m unittest discover -t . -s scenarios/manual"""
 
 import os
 import subprocess
@@ -6,10 +6,10 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import links
-from cases import ROOT, RUNBOOKS
-from page import Page
-from processes import Failure
+from scenarios.manual import links
+from scenarios.manual.cases import ROOT, RUNBOOKS
+from scenarios.manual.page import Page
+from scenarios.manual.processes import Failure
 
 
 class Checks(unittest.TestCase):

@@ -19,8 +19,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-import servers
+from scenarios.compat import servers
 
 ACCOUNT = """CREATE DATABASE meridian;
 CREATE USER meridian IDENTIFIED BY 'meridian';
@@ -116,8 +115,7 @@ def smoke(stack: Stack, options: list[str]) -> None:
         meridian("schema", "setup", "--config", config)
         with stack.running("meridian", [servers.meridian(), "server", "--config", config], stack.port):
             stack.register_namespace()
-            test = servers.ROOT / "scenarios/python/smoke.py"
-            subprocess.run([sys.executable, test, "--address", stack.address, *options], check=True)
+            subprocess.run([sys.executable, "-m", "scenarios.python.smoke", "--address", stack.address, *options], check=True)
         for command in ["status", "upgrade", "restored"]:
             meridian("schema", command, "--config", config)
 

@@ -22,7 +22,7 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from program import run_and_exit
+from scenarios.python.program import run_and_exit
 
 api = workflowservice.v1
 PORT = int(os.environ.get("PORT_BASE", 17233))

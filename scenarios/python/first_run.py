@@ -16,8 +16,8 @@ from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
 from temporalio.client import Client
 from temporalio.worker import Worker
 
-import workflows
-from program import run_and_exit
+from scenarios.python import workflows
+from scenarios.python.program import run_and_exit
 
 QUEUE = "first-run"
 

@@ -1,6 +1,6 @@
 """A progressive rollout as the Worker Controller makes it, with a switchover in the middle and then a forced failover.
 
-Usage: rollout.py MERIDIAN [PORT]. Workers of the official SDK poll both clusters.
+Usage: python -m scenarios.python.rollout MERIDIAN [PORT]. Workers of the official SDK poll both clusters.
 """
 
 import asyncio
@@ -14,14 +14,23 @@ from pathlib import Path
 from typing import Any
 
 import temporalio.api.workflowservice.v1 as api
-from program import run_and_exit
 from temporalio.api.deployment.v1 import WorkerDeploymentOptions
 from temporalio.api.enums.v1 import WorkerDeploymentVersionStatus, WorkerVersioningMode
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.client import Client
 from temporalio.common import PinnedVersioningOverride, WorkerDeploymentVersion
 from temporalio.service import RPCError, RPCStatusCode
-from versioned import DEPLOYMENT, Controller, build_of, finish, start, until, worker
+
+from scenarios.python.program import run_and_exit
+from scenarios.python.versioned import (
+    DEPLOYMENT,
+    Controller,
+    build_of,
+    finish,
+    start,
+    until,
+    worker,
+)
 
 SETTINGS = {"matching.wv.VersionDrainageStatusVisibilityGracePeriod": "1s", "matching.maxVersionsInDeployment": 2}
 

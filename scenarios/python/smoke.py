@@ -48,8 +48,8 @@ from temporalio.exceptions import (
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.worker import Worker
 
-from program import run_and_exit
-import workflows as w
+from scenarios.python.program import run_and_exit
+from scenarios.python import workflows as w
 
 CASES = []
 QUEUE = f"smoke-{uuid.uuid4().hex[:8]}"

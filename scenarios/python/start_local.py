@@ -10,7 +10,6 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
-from program import run_and_exit
 from temporalio.common import (
     SearchAttributeKey,
     SearchAttributePair,
@@ -19,7 +18,9 @@ from temporalio.common import (
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
-from workflows import Hello, greet
+
+from scenarios.python.program import run_and_exit
+from scenarios.python.workflows import Hello, greet
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/test-workflows.md"
 CUSTOMER = SearchAttributeKey.for_keyword("Customer")

@@ -6,8 +6,7 @@ import subprocess
 from datetime import datetime
 from typing import Any
 
-from faults import Destroy, Fault, Freeze, Kill
-
+from scenarios.trial.faults import Destroy, Fault, Freeze, Kill
 from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
 SLOW_WITNESS_ONE_WAY_SECONDS = 0.3

@@ -4,14 +4,14 @@ import asyncio
 import time
 from dataclasses import dataclass
 
-from automatic_faults import Automatic
-from deployment import Deployment
-from rounds import Outcome
-from synchronous_round import SynchronousRound
 from temporalio.client import Client
-from waiting_workflows import WaitingWorkflows
-from waits import LONG_HEARTBEAT_TIMEOUT_SECONDS, Release, list_waits
 
+from scenarios.trial.automatic_faults import Automatic
+from scenarios.trial.deployment import Deployment
+from scenarios.trial.rounds import Outcome
+from scenarios.trial.synchronous_round import SynchronousRound
+from scenarios.trial.waiting_workflows import WaitingWorkflows
+from scenarios.trial.waits import LONG_HEARTBEAT_TIMEOUT_SECONDS, Release, list_waits
 from scenarios.upgrade.servers import NAMESPACE, until
 
 # Some faults take effect shortly after `inject` has returned.

@@ -18,8 +18,6 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
 from temporalio.api.command.v1 import Command
 from temporalio.api.enums.v1 import CommandType, TaskQueueType
 from temporalio.api.taskqueue.v1 import TaskQueue

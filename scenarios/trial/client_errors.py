@@ -15,10 +15,9 @@ import time
 from contextlib import AsyncExitStack
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
-from automatic_faults import Automatic, Frozen, Isolated, Killed
-from deployment import (
+from scenarios.python.program import run_and_exit
+from scenarios.trial.automatic_faults import Automatic, Frozen, Isolated, Killed
+from scenarios.trial.deployment import (
     PORT_COUNT,
     ROOT,
     Cluster,
@@ -26,12 +25,10 @@ from deployment import (
     is_healthy,
     require_environment,
 )
-from gateways import Gateway, start_gateways
-from stock_clients import TASK_QUEUE, StockClient
-from stock_load import StockLoad
-from workers import BUILDERS, CLIENT_BUILDERS, PROGRAMS
-
-from scenarios.python.program import run_and_exit
+from scenarios.trial.gateways import Gateway, start_gateways
+from scenarios.trial.stock_clients import TASK_QUEUE, StockClient
+from scenarios.trial.stock_load import StockLoad
+from scenarios.trial.workers import BUILDERS, CLIENT_BUILDERS, PROGRAMS
 from scenarios.upgrade.servers import NAMESPACE, until
 
 FAULTS: dict[str, type[Automatic]] = {"kill": Killed, "freeze": Frozen, "partition": Isolated}

@@ -3,9 +3,9 @@
 import asyncio
 import signal
 
-from deployment import Deployment
 from temporalio.api.workflowservice.v1 import GetClusterInfoRequest
 
+from scenarios.trial.deployment import Deployment
 from scenarios.upgrade.servers import NAMESPACE, succeed
 
 

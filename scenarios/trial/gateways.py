@@ -2,8 +2,12 @@
 
 import asyncio
 
-from deployment import BALANCER_OFFSET, GATEWAY_OFFSET, Deployment, is_healthy
-
+from scenarios.trial.deployment import (
+    BALANCER_OFFSET,
+    GATEWAY_OFFSET,
+    Deployment,
+    is_healthy,
+)
 from scenarios.upgrade.servers import TIMEOUT, load_balancer, until
 
 

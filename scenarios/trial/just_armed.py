@@ -13,11 +13,8 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
-from deployment import ROOT, Cluster, Deployment, deploy
-
 from scenarios.python.program import run_and_exit
+from scenarios.trial.deployment import ROOT, Cluster, Deployment, deploy
 from scenarios.upgrade.servers import NAMESPACE, until
 
 ROUND_TRIP_SECONDS = 0.16

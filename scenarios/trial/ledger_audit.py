@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
-from checker import Call, History, Violation
-from clients import read_history
-from deployment import Deployment
-from ledger_checker import (
+from scenarios.trial.checker import Call, History, Violation
+from scenarios.trial.clients import read_history
+from scenarios.trial.deployment import Deployment
+from scenarios.trial.ledger_checker import (
     Entry,
     Execution,
     Histories,
@@ -19,7 +19,6 @@ from ledger_checker import (
     check_restored,
     find_repeats,
 )
-
 from scenarios.upgrade.servers import until
 
 POLL_SECONDS = 0.5

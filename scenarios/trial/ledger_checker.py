@@ -8,9 +8,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from checker import Call, History, Violation, decode
 from temporalio.api.enums.v1 import EventType, TimeoutType, WorkflowTaskFailedCause
 from temporalio.api.history.v1 import HistoryEvent
+
+from scenarios.trial.checker import Call, History, Violation, decode
 
 Entry = Mapping[str, Any]
 

@@ -12,10 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
-from deployment import ROOT, Deployment, deploy
-
+from scenarios.trial.deployment import ROOT, Deployment, deploy
 from scenarios.upgrade.servers import NAMESPACE, succeed
 
 # After a longer interruption, a cluster distrusts the witness anyway.

@@ -10,26 +10,32 @@ from collections.abc import AsyncIterator, Coroutine
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from checker import CLOSE, History, Violation, check, count_lost_events
-from clients import (
-    NO_FORWARDING,
-    RecordingClient,
-    WorkflowMissing,
-    follow_history,
-    read_history,
-)
-from deployment import Deployment
-from faults import Fault
 from google.protobuf.json_format import MessageToDict
-from ledger_audit import LedgerAudit
 from temporalio.api.enums.v1 import EventType, PendingActivityState
 from temporalio.client import (
     Client,
     WorkflowQueryFailedError,
     WorkflowUpdateFailedError,
 )
-from workload import CACHED, CASES, Case, ScriptedAccount, send_random_traffic
 
+from scenarios.trial.checker import CLOSE, History, Violation, check, count_lost_events
+from scenarios.trial.clients import (
+    NO_FORWARDING,
+    RecordingClient,
+    WorkflowMissing,
+    follow_history,
+    read_history,
+)
+from scenarios.trial.deployment import Deployment
+from scenarios.trial.faults import Fault
+from scenarios.trial.ledger_audit import LedgerAudit
+from scenarios.trial.workload import (
+    CACHED,
+    CASES,
+    Case,
+    ScriptedAccount,
+    send_random_traffic,
+)
 from scenarios.upgrade.servers import NAMESPACE, until
 
 RANDOM_CLIENTS = 3

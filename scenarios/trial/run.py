@@ -18,20 +18,18 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
-from automatic_faults import AUTOMATIC_FAULTS, Automatic, LostStandby
-from automatic_round import AutomaticRound, Timeouts
-from checker import Violation
-from deployment import PORT_COUNT, ROOT, deploy, require_environment
-from faults import FAULTS, Fault
-from rounds import Outcome, Round
-from synchronous_round import SynchronousRound
 from temporalio.runtime import Runtime, TelemetryConfig
-from workers import BUILDERS, PROGRAMS
-from workload import CACHE_SIZES
 
 from scenarios.python.program import run_and_exit
+from scenarios.trial.automatic_faults import AUTOMATIC_FAULTS, Automatic, LostStandby
+from scenarios.trial.automatic_round import AutomaticRound, Timeouts
+from scenarios.trial.checker import Violation
+from scenarios.trial.deployment import PORT_COUNT, ROOT, deploy, require_environment
+from scenarios.trial.faults import FAULTS, Fault
+from scenarios.trial.rounds import Outcome, Round
+from scenarios.trial.synchronous_round import SynchronousRound
+from scenarios.trial.workers import BUILDERS, PROGRAMS
+from scenarios.trial.workload import CACHE_SIZES
 
 SHORT_FAULTS = ["kill", "restore-alone"]
 ALL_FAULTS = FAULTS | AUTOMATIC_FAULTS

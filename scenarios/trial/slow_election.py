@@ -11,10 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
-from deployment import ROOT, Deployment, deploy
-
+from scenarios.trial.deployment import ROOT, Deployment, deploy
 from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
 # Well above the 10 s for which a cluster may be out of contact.

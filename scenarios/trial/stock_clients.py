@@ -11,8 +11,8 @@ import os
 import time
 from typing import Any
 
-from call_checker import StockCall
-from deployment import Deployment
+from scenarios.trial.call_checker import StockCall
+from scenarios.trial.deployment import Deployment
 
 TASK_QUEUE = "accounts"
 HANG_SECONDS = 100

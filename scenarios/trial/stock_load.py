@@ -14,9 +14,8 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import TextIO
 
-from call_checker import StockCall, check_call
-from stock_clients import StockClient
-
+from scenarios.trial.call_checker import StockCall, check_call
+from scenarios.trial.stock_clients import StockClient
 from scenarios.upgrade.servers import until
 
 METHODS = ["signal", "update", "query"]

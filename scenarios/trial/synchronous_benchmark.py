@@ -15,8 +15,6 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
-
 from scenarios.interop.link import Link
 from scenarios.upgrade.servers import SERVICES, Host, command, succeed, until
 

@@ -4,11 +4,16 @@ import asyncio
 import time
 from collections import Counter
 
-from checker import History, Violation, check, count_lost_events, recompute
-from ledger_audit import LedgerAudit
-from rounds import RANDOM_CLIENTS, Outcome, Round, in_background
-from workload import CASES, Case, send_random_traffic
-
+from scenarios.trial.checker import (
+    History,
+    Violation,
+    check,
+    count_lost_events,
+    recompute,
+)
+from scenarios.trial.ledger_audit import LedgerAudit
+from scenarios.trial.rounds import RANDOM_CLIENTS, Outcome, Round, in_background
+from scenarios.trial.workload import CASES, Case, send_random_traffic
 from scenarios.upgrade.servers import NAMESPACE
 
 ONE_WAY_SECONDS = 0.02

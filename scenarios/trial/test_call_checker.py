@@ -2,7 +2,7 @@
 
 import unittest
 
-from call_checker import StockCall, check_call
+from scenarios.trial.call_checker import StockCall, check_call
 
 RECORD = [StockCall("signal", "a", 0, 1), StockCall("signal", "failed", 1, 2, error="timeout"), StockCall("update", "u", 2, 3)]
 

@@ -1,13 +1,21 @@
-"""Gives the checker correct and corrupted histories. Run `python -m unittest discover -s scenarios/trial`."""
+"""Gives the checker correct and corrupted histories. Run `python -m unittest discover -t . -s scenarios/trial`."""
 
 import json
 import unittest
 from typing import Any
 
-from checker import Call, History, State, check, count_lost_events, is_idle
 from temporalio.api.common.v1 import Payload, Payloads
 from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
+
+from scenarios.trial.checker import (
+    Call,
+    History,
+    State,
+    check,
+    count_lost_events,
+    is_idle,
+)
 
 FAILED_OVER = 10
 

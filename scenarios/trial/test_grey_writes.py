@@ -2,7 +2,12 @@
 
 import unittest
 
-from grey.writes import Write, check_results, longest_pause, writable_share
+from scenarios.trial.grey.writes import (
+    Write,
+    check_results,
+    longest_pause,
+    writable_share,
+)
 
 
 def acknowledged(workflow_id, times):

@@ -1,10 +1,12 @@
-"""Gives the ledger checker true and wrong ledgers. Run `python -m unittest discover -s scenarios/trial`."""
+"""Gives the ledger checker true and wrong ledgers. Run `python -m unittest discover -t . -s scenarios/trial`."""
 
 import unittest
 from typing import Any
 
-from checker import Call, History
-from ledger_checker import (
+from temporalio.api.history.v1 import HistoryEvent
+
+from scenarios.trial.checker import Call, History
+from scenarios.trial.ledger_checker import (
     CONFLICT_REASON,
     Entry,
     Execution,
@@ -15,8 +17,7 @@ from ledger_checker import (
     check_restored,
     find_repeats,
 )
-from temporalio.api.history.v1 import HistoryEvent
-from test_checker import event, payloads, running
+from scenarios.trial.test_checker import event, payloads, running
 
 OLD_VERSION, NEW_VERSION = 1, 2
 COMMANDED = 10

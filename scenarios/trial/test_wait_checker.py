@@ -4,8 +4,9 @@ import unittest
 
 from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
-from test_checker import event
-from wait_checker import check_wait, find_progress
+
+from scenarios.trial.test_checker import event
+from scenarios.trial.wait_checker import check_wait, find_progress
 
 STARTED = event("workflow_execution_started")
 COMPLETED = event("workflow_execution_completed")

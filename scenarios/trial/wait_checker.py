@@ -1,8 +1,9 @@
 """Checks that a failover did not harm a running workflow whose worker lived. It does no I/O."""
 
-from checker import History, Violation
 from temporalio.api.enums.v1 import EventType, TimeoutType, WorkflowTaskFailedCause
 from temporalio.api.history.v1 import HistoryEvent
+
+from scenarios.trial.checker import History, Violation
 
 # The server reschedules these workflow tasks immediately.
 HARMLESS_TASK_FAILURES = {

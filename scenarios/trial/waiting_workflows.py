@@ -8,9 +8,6 @@ from collections.abc import AsyncIterator
 from datetime import timedelta
 from pathlib import Path
 
-from checker import CLOSE, History, Violation
-from clients import RecordingClient, WorkflowMissing, follow_history, read_history
-from deployment import Deployment
 from google.protobuf.json_format import MessageToDict
 from temporalio.api.operatorservice.v1 import CreateNexusEndpointRequest
 from temporalio.client import (
@@ -22,9 +19,17 @@ from temporalio.client import (
     WorkflowUpdateFailedError,
 )
 from temporalio.service import RPCError
-from wait_checker import check_wait, find_progress
-from waits import Release, Wait
 
+from scenarios.trial.checker import CLOSE, History, Violation
+from scenarios.trial.clients import (
+    RecordingClient,
+    WorkflowMissing,
+    follow_history,
+    read_history,
+)
+from scenarios.trial.deployment import Deployment
+from scenarios.trial.wait_checker import check_wait, find_progress
+from scenarios.trial.waits import Release, Wait
 from scenarios.upgrade.servers import NAMESPACE, until
 
 WORKER = Path(__file__).resolve().parent / "python/waiting_worker.py"

@@ -6,9 +6,8 @@ import random
 from dataclasses import dataclass
 from pathlib import Path
 
-from checker import History, is_idle, recompute
-from clients import RecordingClient, WorkflowMissing, follow_history
-
+from scenarios.trial.checker import History, is_idle, recompute
+from scenarios.trial.clients import RecordingClient, WorkflowMissing, follow_history
 from scenarios.upgrade.servers import until
 
 CACHED, UNCACHED = "cached", "uncached"

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import uuid
 
-from servers import NAMESPACE, until
 from temporalio.api.common.v1 import WorkflowType
 from temporalio.api.deployment.v1 import WorkerDeploymentOptions
 from temporalio.api.enums.v1 import WorkerVersioningMode
@@ -12,6 +11,8 @@ from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 from temporalio.service import RPCError
+
+from scenarios.upgrade.servers import NAMESPACE, until
 
 NAME = "shop"
 QUEUE = TaskQueue(name="versioned")

@@ -7,11 +7,12 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from datetime import timedelta
 
-from servers import TIMEOUT, until
 from temporalio import activity, workflow
 from temporalio.client import Client
 from temporalio.common import RetryPolicy
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
+
+from scenarios.upgrade.servers import TIMEOUT, until
 
 # By workflow id: the activity `hold` has started, and it may return.
 _holding: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)

@@ -16,13 +16,11 @@ import time
 import traceback
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("python", "frozen")]
-
-from program import run_and_exit
-from releases import RELEASES, ROOT
-from test_failures import compare_failures
-from test_pair import upgrade_pair
-from test_rolling import guard_the_schema, replace_every_process
+from scenarios.python.program import run_and_exit
+from scenarios.upgrade.releases import RELEASES, ROOT
+from scenarios.upgrade.test_failures import compare_failures
+from scenarios.upgrade.test_pair import upgrade_pair
+from scenarios.upgrade.test_rolling import guard_the_schema, replace_every_process
 
 TESTS = {
     **{f"pair-{release.version}": (upgrade_pair, release) for release in RELEASES},

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from releases import Release
-from servers import NAMESPACE, SERVICES, Host, command, succeed, until
+from scenarios.upgrade.releases import Release
+from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, command, succeed, until
 
 
 @dataclass(frozen=True)

@@ -4,11 +4,20 @@ import asyncio
 import json
 import uuid
 
-from deployments import Rollouts
-from load import Load
-from servers import NAMESPACE, SERVICES, Host, command, connect, succeed, until
 from temporalio.client import Schedule, ScheduleActionStartWorkflow, ScheduleSpec
 from temporalio.service import RPCError, RPCStatusCode
+
+from scenarios.upgrade.deployments import Rollouts
+from scenarios.upgrade.load import Load
+from scenarios.upgrade.servers import (
+    NAMESPACE,
+    SERVICES,
+    Host,
+    command,
+    connect,
+    succeed,
+    until,
+)
 
 # Makes a standby serve a read itself instead of forwarding it.
 LOCAL = {"xdc-redirection": "false"}

@@ -5,9 +5,10 @@ import itertools
 import json
 import subprocess
 
-from deployments import Rollouts
-from load import Load
-from servers import (
+from scenarios.frozen.stores import postgres_server
+from scenarios.upgrade.deployments import Rollouts
+from scenarios.upgrade.load import Load
+from scenarios.upgrade.servers import (
     NAMESPACE,
     SERVICES,
     Host,
@@ -17,7 +18,6 @@ from servers import (
     succeed,
     until,
 )
-from stores import postgres_server
 
 
 async def replace_every_process(release, new, level, folder, port):

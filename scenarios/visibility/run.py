@@ -7,23 +7,20 @@ import argparse
 import asyncio
 import os
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / "scenarios" / folder) for folder in ("python", "upgrade")]
-
-import engine
-from program import run_and_exit
-from test_access import aws_signing, tls_and_password
-from test_move import move_under_load
-from test_trust import (
+from scenarios.python.program import run_and_exit
+from scenarios.visibility import engine
+from scenarios.visibility.test_access import aws_signing, tls_and_password
+from scenarios.visibility.test_move import move_under_load
+from scenarios.visibility.test_trust import (
     a_restore_rebuilds_the_index,
     an_index_has_one_database,
     drainage_waits_for_the_index,
 )
 
+ROOT = Path(__file__).resolve().parents[2]
 # The last one needs Elasticsearch, and leaves its security on.
 TESTS = {
     "move": move_under_load,

@@ -11,8 +11,9 @@ import threading
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from servers import NAMESPACE, command, connect, succeed, until
-from test_move import configure, temporal
+
+from scenarios.upgrade.servers import NAMESPACE, command, connect, succeed, until
+from scenarios.visibility.test_move import configure, temporal
 
 
 async def is_rejected(binary, host, words, cause):

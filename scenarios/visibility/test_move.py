@@ -6,9 +6,10 @@ import json
 import re
 import urllib.request
 
-from load import Load
-from servers import NAMESPACE, SERVICES, Host, connect, succeed, until
 from temporalio.service import RPCError
+
+from scenarios.upgrade.load import Load
+from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, connect, succeed, until
 
 
 def configure(folder, port, role, section):

@@ -6,12 +6,13 @@ import json
 import shutil
 import urllib.request
 
-from servers import NAMESPACE, command, connect, succeed, until
 from temporalio.api.enums.v1 import WorkerDeploymentVersionStatus
 from temporalio.common import PinnedVersioningOverride, WorkerDeploymentVersion
 from temporalio.service import RPCError, RPCStatusCode
-from test_move import configure
-from versioned import DEPLOYMENT, Controller, finish, start, worker
+
+from scenarios.python.versioned import DEPLOYMENT, Controller, finish, start, worker
+from scenarios.upgrade.servers import NAMESPACE, command, connect, succeed, until
+from scenarios.visibility.test_move import configure
 
 
 @contextlib.asynccontextmanager

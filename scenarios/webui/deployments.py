@@ -4,7 +4,8 @@ import contextlib
 from typing import Any
 
 from temporalio.client import Client
-from versioned import DEPLOYMENT, Controller, build_of, start, worker
+
+from scenarios.python.versioned import DEPLOYMENT, Controller, build_of, start, worker
 
 
 async def begin_rollout(client: Client, workers: contextlib.AsyncExitStack) -> None:

@@ -2,7 +2,7 @@
 
 from temporalio.client import WorkflowExecutionStatus as Status
 
-import orders as o
+from scenarios.webui import orders as o
 
 
 def more_actions(ui, workflow: str, action: str):

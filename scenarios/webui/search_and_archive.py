@@ -13,17 +13,16 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("python", "visibility")]
-
-import engine
-import webui
-from browser import Browser
-from program import run_and_exit
 from temporalio.api.common.v1 import WorkflowExecution
 from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode
-from work import until
+
+from scenarios.python.program import run_and_exit
+from scenarios.visibility import engine
+from scenarios.webui import webui
+from scenarios.webui.browser import Browser
+from scenarios.webui.work import until
 
 
 def configuration(folder: Path, port: int, search: str) -> dict[str, Any]:

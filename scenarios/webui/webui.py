@@ -12,9 +12,7 @@ import time
 import traceback
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
-
-from program import run_and_exit
+from scenarios.python.program import run_and_exit
 
 HERE = Path(__file__).resolve().parent
 
@@ -25,11 +23,11 @@ def missing(what: str):
 
 
 try:
-    import deployments
-    import dialogs
-    import views
-    from browser import Browser
-    from work import Work
+    from scenarios.webui import deployments
+    from scenarios.webui import dialogs
+    from scenarios.webui import views
+    from scenarios.webui.browser import Browser
+    from scenarios.webui.work import Work
 except ImportError as error:
     missing(f"no Python package {error.name}; pip install -r {HERE / 'requirements.txt'}")
 

@@ -1,10 +1,8 @@
 """Fills a server with what its pages have to show, and keeps workers running meanwhile."""
 
 import asyncio
-import sys
 import threading
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 from temporalio.api.enums.v1 import IndexedValueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
@@ -24,9 +22,8 @@ from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "python"))
-import orders as o  # noqa: E402
-import workflows as w  # noqa: E402
+from scenarios.webui import orders as o
+from scenarios.python import workflows as w
 
 QUEUE = "orders"
 

@@ -19,7 +19,8 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         Some("compat") => {
             let ended = Command::new("python3")
-                .arg(root.join("scenarios/compat/suites.py"))
+                .args(["-m", "scenarios.compat.suites"])
+                .current_dir(&root)
                 .args(std::env::args().skip(2))
                 .status()
                 .context("run python3")?;

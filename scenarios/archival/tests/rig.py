@@ -9,7 +9,8 @@ import sys
 from pathlib import Path
 
 import botocore.session
-from servers import SERVICES, Host, succeed, until
+
+from scenarios.upgrade.servers import SERVICES, Host, succeed, until
 
 BUCKET = "archive"
 

@@ -2,11 +2,12 @@
 
 import contextlib
 
-from servers import succeed, until
 from temporalio.api.common.v1 import WorkflowExecution
 from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode
+
+from scenarios.upgrade.servers import succeed, until
 
 
 async def temporal(host, namespace, *arguments):

@@ -3,8 +3,8 @@
 import contextlib
 import functools
 
-import runs
-from servers import command, succeed, until
+from scenarios.archival.tests import runs
+from scenarios.upgrade.servers import command, succeed, until
 
 
 async def run(rig):

@@ -5,8 +5,8 @@ import functools
 import urllib.request
 from pathlib import Path
 
-import runs
-from servers import command, until
+from scenarios.archival.tests import runs
+from scenarios.upgrade.servers import command, until
 
 RUNS = 40
 

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-import runs
+from scenarios.archival.tests import runs
 
 MEGABYTES = 50
 

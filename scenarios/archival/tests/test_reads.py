@@ -2,13 +2,14 @@
 
 import uuid
 
-import runs
-from runs import api, refused, register, temporal
 from temporalio.common import (
     SearchAttributeKey,
     SearchAttributePair,
     TypedSearchAttributes,
 )
+
+from scenarios.archival.tests import runs
+from scenarios.archival.tests.runs import api, refused, register, temporal
 
 IDS = ["large", "eu/a b+c&d?é%41#<x>", "../../../escape", "https://a//b", "x" * 1000, "WorkflowTypeName", "a__XLDIR__"]
 # Object stores give these names a meaning of their own.

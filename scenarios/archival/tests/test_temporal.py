@@ -6,7 +6,7 @@ import os
 import sqlite3
 import uuid
 
-import runs
+from scenarios.archival.tests import runs
 
 PROVIDERS = ["file", "s3"]
 SETTINGS = {"history.archivalProcessorArchiveDelay": "0s", "frontend.enableServerVersionCheck": False, "frontend.namespaceRPS.visibility": 1000}

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from steps import alone, application_failure, case, command, complete, fields, payload, payloads
+from scenarios.compat.steps import alone, application_failure, case, command, complete, fields, payload, payloads
 
 
 def schedule(t, name="a", **more) -> dict:

@@ -2,8 +2,8 @@
 
 import asyncio
 
-from cases.activities import schedule
-from steps import alone, application_failure, case, command, complete, payloads
+from scenarios.compat.cases.activities import schedule
+from scenarios.compat.steps import alone, application_failure, case, command, complete, payloads
 
 BEAT = {"returnNewWorkflowTask": True, "forceCreateNewWorkflowTask": True}
 

@@ -1,7 +1,7 @@
 """Batch jobs. A namespace runs one at a time, so each case has a namespace of its own."""
 
-from cases.activities import schedule
-from steps import case, payloads
+from scenarios.compat.cases.activities import schedule
+from scenarios.compat.steps import case, payloads
 
 
 async def job(t, name: str, query="WorkflowType = 'Hand'", **operation):

@@ -4,9 +4,9 @@ import asyncio
 import time
 from datetime import datetime
 
-from cases.families import child
-from cases.starting import answer_updates
-from steps import application_failure, case, command, complete, fields, payload, payloads
+from scenarios.compat.cases.families import child
+from scenarios.compat.cases.starting import answer_updates
+from scenarios.compat.steps import application_failure, case, command, complete, fields, payload, payloads
 
 CONFLICT, REUSE = "WORKFLOW_ID_CONFLICT_POLICY_", "WORKFLOW_ID_REUSE_POLICY_"
 FAIL = command("FailWorkflowExecution", failure=application_failure("planned"))

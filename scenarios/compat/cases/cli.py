@@ -9,8 +9,8 @@ import shutil
 
 from temporalio.worker import Worker
 
-from cases.sdk import WORKER_OPTIONS, is_idle, w
-from steps import alone, case
+from scenarios.compat.cases.sdk import WORKER_OPTIONS, is_idle, w
+from scenarios.compat.steps import alone, case
 
 PROGRAM = os.environ.get("TEMPORAL_CLI") or shutil.which("temporal")
 # Lines that tell sizes, or what `intended.toml` has a reason for where it is told as JSON.

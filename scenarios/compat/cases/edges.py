@@ -4,13 +4,19 @@ import asyncio
 import time
 from datetime import datetime
 
-from steps import Steps, alone, application_failure, case, command, complete
-
-from cases.activities import schedule
-from cases.attempts import be_seen, sticky
-from cases.chains import CONTINUE
-from cases.families import child
-from cases.pausing import pause, unpause
+from scenarios.compat.cases.activities import schedule
+from scenarios.compat.cases.attempts import be_seen, sticky
+from scenarios.compat.cases.chains import CONTINUE
+from scenarios.compat.cases.families import child
+from scenarios.compat.cases.pausing import pause, unpause
+from scenarios.compat.steps import (
+    Steps,
+    alone,
+    application_failure,
+    case,
+    command,
+    complete,
+)
 
 
 async def event_types(t: Steps) -> list[str]:

@@ -2,8 +2,8 @@
 
 import uuid
 
-from cases.starting import answer_updates
-from steps import application_failure, case, command, complete, fields, payload, payloads
+from scenarios.compat.cases.starting import answer_updates
+from scenarios.compat.steps import application_failure, case, command, complete, fields, payload, payloads
 
 STAGE = "UPDATE_WORKFLOW_EXECUTION_LIFECYCLE_STAGE_"
 

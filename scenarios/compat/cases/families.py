@@ -2,7 +2,7 @@
 
 import asyncio
 
-from steps import application_failure, case, command, complete, fields, payload, payloads
+from scenarios.compat.steps import application_failure, case, command, complete, fields, payload, payloads
 
 
 def child(t, name="child", **more) -> dict:

@@ -2,14 +2,21 @@
 
 import asyncio
 
-from steps import Steps, case, payload
-
-from cases.activities import schedule
-from cases.batches import job
-from cases.chains import CONFLICT, FAIL
-from cases.nexus import handled_by_workflow
-from cases.operations import signal_with_start
-from cases.versioning import Json, deploy, pinned, set_current, turn, version, worker
+from scenarios.compat.cases.activities import schedule
+from scenarios.compat.cases.batches import job
+from scenarios.compat.cases.chains import CONFLICT, FAIL
+from scenarios.compat.cases.nexus import handled_by_workflow
+from scenarios.compat.cases.operations import signal_with_start
+from scenarios.compat.cases.versioning import (
+    Json,
+    deploy,
+    pinned,
+    set_current,
+    turn,
+    version,
+    worker,
+)
+from scenarios.compat.steps import Steps, case, payload
 
 ACTIVITY = "TASK_QUEUE_TYPE_ACTIVITY"
 

@@ -4,10 +4,11 @@ from collections.abc import Awaitable, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-import servers
-from steps import Steps, case, payload
 from temporalio.api.workflowservice.v1 import CreateScheduleRequest
 from temporalio.service import RPCError
+
+from scenarios.compat import servers
+from scenarios.compat.steps import Steps, case, payload
 
 
 async def start_with_values(t: Steps, name: str, kind: str, values: Mapping[str, Any]) -> None:

@@ -2,7 +2,7 @@
 
 from datetime import datetime, timedelta, timezone
 
-from steps import case, command, complete, fields, payload
+from scenarios.compat.steps import case, command, complete, fields, payload
 
 
 @case

@@ -1,6 +1,6 @@
 """What is only read: lists and counts, histories in pages, task queues, namespaces, search attributes, the cluster."""
 
-from steps import alone, case, command, complete, fields, payload, payloads
+from scenarios.compat.steps import alone, case, command, complete, fields, payload, payloads
 
 
 @case

@@ -1,13 +1,12 @@
 """Fields of API 1.64. Temporal 1.32 ignores them, so these cases assert their own results."""
 
-from steps import Steps, case, command, complete
-
-from cases import standalone
-from cases.chains import FAIL
-from cases.ending import change
-from cases.schedules import schedule
-from cases.starting import answer_updates
-from cases.versioning import Json
+from scenarios.compat.cases import standalone
+from scenarios.compat.cases.chains import FAIL
+from scenarios.compat.cases.ending import change
+from scenarios.compat.cases.schedules import schedule
+from scenarios.compat.cases.starting import answer_updates
+from scenarios.compat.cases.versioning import Json
+from scenarios.compat.steps import Steps, case, command, complete
 
 FIELD = "propagatedNexusSerializationContext"
 CONTEXT = {"endpoint": "bank", "service": "accounts", "operation": "open"}

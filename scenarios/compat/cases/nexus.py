@@ -4,7 +4,7 @@ import asyncio
 import base64
 import json
 
-from steps import Steps, application_failure, case, command, complete, payload, payloads
+from scenarios.compat.steps import Steps, application_failure, case, command, complete, payload, payloads
 
 
 def endpoint_of(t: Steps) -> str:

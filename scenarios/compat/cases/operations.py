@@ -4,11 +4,19 @@ import uuid
 from typing import Any
 
 from google.protobuf.json_format import MessageToDict, ParseDict
-from steps import Steps, application_failure, case, command, complete, payload, payloads
 from temporalio.api.common.v1 import Payload
 from temporalio.api.workflowservice import v1 as api
 
-from cases.nexus import answer, create_endpoint, endpoint_of, refuse
+from scenarios.compat.cases.nexus import answer, create_endpoint, endpoint_of, refuse
+from scenarios.compat.steps import (
+    Steps,
+    application_failure,
+    case,
+    command,
+    complete,
+    payload,
+    payloads,
+)
 
 
 async def call(t: Steps, verb: str, **more: Any) -> Any:

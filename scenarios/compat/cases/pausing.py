@@ -2,10 +2,10 @@
 
 import asyncio
 
-from cases.activities import schedule as activity
-from cases.ending import change
-from cases.schedules import info_when, schedule
-from steps import case, command
+from scenarios.compat.cases.activities import schedule as activity
+from scenarios.compat.cases.ending import change
+from scenarios.compat.cases.schedules import info_when, schedule
+from scenarios.compat.steps import case, command
 
 
 async def pause(t, workflow_id=None, **more):

@@ -1,8 +1,6 @@
 """What lets one release follow another: drainage, idle task queues, and room for new versions."""
 
-from steps import Steps, case, command, payload
-
-from cases.versioning import (
+from scenarios.compat.cases.versioning import (
     Json,
     deploy,
     name_target,
@@ -12,6 +10,7 @@ from cases.versioning import (
     version,
     worker,
 )
+from scenarios.compat.steps import Steps, case, command, payload
 
 
 @case

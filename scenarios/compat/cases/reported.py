@@ -1,9 +1,17 @@
 """What descriptions and errors report about workers, their versions and their backlogs."""
 
 from google.protobuf.timestamp_pb2 import Timestamp
-from steps import Steps, case, command, complete
 
-from cases.versioning import Json, deploy, pinned, set_current, turn, version, worker
+from scenarios.compat.cases.versioning import (
+    Json,
+    deploy,
+    pinned,
+    set_current,
+    turn,
+    version,
+    worker,
+)
+from scenarios.compat.steps import Steps, case, command, complete
 
 WORKFLOW = "TASK_QUEUE_TYPE_WORKFLOW"
 

@@ -2,12 +2,12 @@
 
 import asyncio
 
-from cases.activities import schedule
-from cases.chains import CONFLICT, CONTINUE, FAIL, PACE
-from cases.families import child
-from cases.starting import answer_updates
-from cases.updating import admitted
-from steps import case, complete
+from scenarios.compat.cases.activities import schedule
+from scenarios.compat.cases.chains import CONFLICT, CONTINUE, FAIL, PACE
+from scenarios.compat.cases.families import child
+from scenarios.compat.cases.starting import answer_updates
+from scenarios.compat.cases.updating import admitted
+from scenarios.compat.steps import case, complete
 
 TYPE, EXCLUDE = "RESET_REAPPLY_TYPE_", "RESET_REAPPLY_EXCLUDE_TYPE_"
 

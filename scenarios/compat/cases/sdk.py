@@ -1,8 +1,6 @@
 """Workflows, most of them from `scenarios/python`, run by the SDK's own worker: what it makes of a server's answers."""
 
-import sys
 from datetime import timedelta
-from pathlib import Path
 
 from temporalio import workflow
 from temporalio.client import WorkflowFailureError
@@ -10,10 +8,9 @@ from temporalio.common import RetryPolicy
 from temporalio.exceptions import ActivityError, ChildWorkflowError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from steps import case
+from scenarios.compat.steps import case
 
-sys.path.append(str(Path(__file__).parents[2] / "python"))
-import workflows as w  # noqa: E402
+from scenarios.python import workflows as w
 
 # The sandbox imports each workflow again, which blocks the event loop of all cases. Debug mode turns
 # off the SDK's limit of two seconds for a workflow task. The throttle leaves heartbeats time to arrive.

@@ -2,7 +2,7 @@
 
 import uuid
 
-from steps import application_failure, case, payload, payloads
+from scenarios.compat.steps import application_failure, case, payload, payloads
 
 EVERYTHING = {"includeInput": True, "includeOutcome": True, "includeHeartbeatDetails": True, "includeLastFailure": True}
 

@@ -2,10 +2,9 @@
 
 from typing import Any
 
-from steps import Steps, application_failure, case, payloads
-
-from cases.nexus import asked, scheduled
-from cases.standalone import start
+from scenarios.compat.cases.nexus import asked, scheduled
+from scenarios.compat.cases.standalone import start
+from scenarios.compat.steps import Steps, application_failure, case, payloads
 
 ATTACH: dict[str, Any] = {
     "idConflictPolicy": "ACTIVITY_ID_CONFLICT_POLICY_USE_EXISTING",

@@ -2,9 +2,8 @@
 
 from typing import Any
 
-from steps import Steps, application_failure, case
-
-from cases.standalone import start
+from scenarios.compat.cases.standalone import start
+from scenarios.compat.steps import Steps, application_failure, case
 
 SLOW_RETRIES = {"initialInterval": "300s"}
 KINDS = ["Pause", "Update", "Unpause", "Reset"]

@@ -2,8 +2,8 @@
 
 import asyncio
 
-from cases.attempts import be_seen
-from steps import alone, application_failure, case, command, complete, fields, payload, payloads
+from scenarios.compat.cases.attempts import be_seen
+from scenarios.compat.steps import alone, application_failure, case, command, complete, fields, payload, payloads
 
 
 @case

@@ -2,11 +2,11 @@
 
 import asyncio
 
-from cases.attempts import BEAT, be_seen, sticky
-from cases.chains import CONFLICT, FAIL, REUSE, with_update
-from cases.ending import change
-from cases.starting import answer_updates
-from steps import case, command, complete
+from scenarios.compat.cases.attempts import BEAT, be_seen, sticky
+from scenarios.compat.cases.chains import CONFLICT, FAIL, REUSE, with_update
+from scenarios.compat.cases.ending import change
+from scenarios.compat.cases.starting import answer_updates
+from scenarios.compat.steps import case, command, complete
 
 TIMER = command("StartTimer", timerId="t", startToFireTimeout="100s")
 

@@ -4,12 +4,20 @@ import asyncio
 import contextlib
 from typing import Any
 
-from steps import Steps, application_failure, case, command, complete, payload, payloads
 from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
 from temporalio.worker import Worker, WorkerDeploymentConfig
 
-from cases.cli import PROGRAM, _say
-from cases.sdk import WORKER_OPTIONS, w
+from scenarios.compat.cases.cli import PROGRAM, _say
+from scenarios.compat.cases.sdk import WORKER_OPTIONS, w
+from scenarios.compat.steps import (
+    Steps,
+    application_failure,
+    case,
+    command,
+    complete,
+    payload,
+    payloads,
+)
 
 Json = dict[str, Any]
 

@@ -1,0 +1,1 @@
+"""End-to-end tests. Run each from the root of the checkout: `python -m scenarios.trial.run`."""

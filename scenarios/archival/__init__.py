@@ -1,0 +1,1 @@
+"""Tests of archival to files and object stores."""

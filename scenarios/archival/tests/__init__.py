@@ -1,0 +1,1 @@
+"""The tests that `scenarios.archival.run` selects by name."""

@@ -1,0 +1,1 @@
+"""Benchmarks against an earlier commit, Temporal Server and Restate."""

@@ -1,0 +1,1 @@
+"""Compares the API of Meridian with that of Temporal Server."""

@@ -1,0 +1,1 @@
+"""Checks of the packages, the image, the chart and the deployment guides."""

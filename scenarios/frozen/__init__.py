@@ -1,0 +1,1 @@
+"""Generates the frozen databases of a release."""

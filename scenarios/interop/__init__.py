@@ -1,0 +1,1 @@
+"""Tests of replication and migration between Temporal Server and Meridian."""

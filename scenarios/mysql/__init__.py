@@ -1,0 +1,1 @@
+"""A test and a benchmark on a temporary MySQL server."""

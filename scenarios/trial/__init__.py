@@ -1,0 +1,1 @@
+"""The application trial. See docs/internals/application-trial.md."""

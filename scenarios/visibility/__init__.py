@@ -1,0 +1,1 @@
+"""Tests of visibility on Elasticsearch and OpenSearch."""

@@ -1,0 +1,1 @@
+"""Tests of Temporal's Web UI in a browser."""
