@@ -3,6 +3,7 @@ stage waits 'the short application trial: Python workers get correct results thr
 needs postgres debug python haproxy
 
 run() {
+  "$PYTHON" -m unittest discover -t . -s scenarios/harness
   "$PYTHON" -m unittest discover -t . -s scenarios/trial
   MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" -m scenarios.trial.run --short
 }

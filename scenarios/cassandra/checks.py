@@ -20,7 +20,7 @@ from scenarios.cassandra.stack import (
     wait_until,
 )
 from scenarios.compat import servers
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 
 ONE_REPLICA = "replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}"
 

@@ -3,14 +3,15 @@
 import json
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from scenarios.cassandra.nodes import Nodes
 from scenarios.compat import servers
+from scenarios.harness.wait import block_until
 
 ROLES = ["frontend", "history", "matching", "worker"]
 
@@ -31,11 +32,7 @@ def fail(cause: str, *arguments: str) -> None:
     print(f"rejected: {result.stderr.strip().splitlines()[-1]}")
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 180
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.5)
+wait_until = partial(block_until, seconds=180, every=0.5)
 
 
 def eventually(*arguments: str) -> None:

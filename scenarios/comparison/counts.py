@@ -4,7 +4,7 @@ import re
 import subprocess
 from collections import Counter
 
-from scenarios.comparison.production_pair import Pair
+from scenarios.comparison.production_pair import ProductionPair
 
 RECORD = re.compile(r"rmgr: (?P<kind>\w+) +len \(rec/tot\): *(?P<bytes>\d+).* tx: *(?P<transaction>\d+),.*? desc: (?P<action>\w+).*? rel \d+/(?P<database>\d+)/")
 
@@ -12,7 +12,7 @@ RECORD = re.compile(r"rmgr: (?P<kind>\w+) +len \(rec/tot\): *(?P<bytes>\d+).* tx
 class WorkMeter:
     """Counts from now on."""
 
-    def __init__(self, pair: Pair) -> None:
+    def __init__(self, pair: ProductionPair) -> None:
         self.pair = pair
         self.first_position = self._log_position()
         self.first_messages = self._messages()

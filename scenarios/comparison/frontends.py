@@ -12,16 +12,15 @@ from typing import Any
 from scenarios.comparison import usage
 from scenarios.comparison.cases import LONE, PAIR, Case, CaseFailed
 from scenarios.compat import servers
-from scenarios.frozen.stores import Postgres
+from scenarios.harness.pair import Pair
+from scenarios.harness.postgres import Postgres
 from scenarios.interop.clusters import (
     HERE,
     MERIDIAN,
-    NAMES,
     THRIFT,
-    Cluster,
+    InteropCluster,
     Pairing,
     accepted,
-    connect,
     until,
 )
 
@@ -59,12 +58,12 @@ async def measure(case: Case, setup: Setup, folder: Path) -> dict[str, float]:
                 pids["database"] = setup.postgres.pid
             elif is_temporal:
                 sync_commits(cluster)
-            pids["server"] = start(cluster, setup.binaries.get(case.server), is_global=False)
+            pids["server"] = await start(cluster, setup.binaries.get(case.server), is_global=False)
             await accepted(cluster, "namespace", "register", "--namespace", NAMESPACE)
             return await measure_cluster(case, setup, cluster, pids)
 
 
-async def measure_cluster(case: Case, setup: Setup, cluster: Cluster, pids: dict[str, int]) -> dict[str, float]:
+async def measure_cluster(case: Case, setup: Setup, cluster: InteropCluster, pids: dict[str, int]) -> dict[str, float]:
     earlier = await warm_up(cluster, cluster)
     meter = usage.CpuMeter(**pids)
     workload = "w3" if case.workload == LONE else case.workload
@@ -82,11 +81,12 @@ async def measure_cluster(case: Case, setup: Setup, cluster: Cluster, pids: dict
     }
 
 
-async def measure_pair(case: Case, setup: Setup, active: Cluster, standby: Cluster) -> dict[str, float]:
+async def measure_pair(case: Case, setup: Setup, active: InteropCluster, standby: InteropCluster) -> dict[str, float]:
     """The rate is fixed, because a faster server would otherwise also get larger batches."""
-    active_pid, standby_pid = (start(cluster, setup.binaries[case.server], is_global=True) for cluster in (active, standby))
-    await connect(active, standby)
-    await accepted(active, "namespace", "register", "--namespace", NAMESPACE, "--clusters", ",".join(NAMES), "--active-cluster", NAMES[0])
+    pair = Pair(active, standby)
+    active_pid, standby_pid = [await start(cluster, setup.binaries[case.server], is_global=True) for cluster in pair]
+    await pair.connect_clusters(retry=True)
+    await pair.register(NAMESPACE, retry=True)
     earlier = await warm_up(active, standby)
     meter = usage.CpuMeter(server=active_pid, standby=standby_pid)
     sent = active.link.bytes + standby.link.bytes
@@ -95,16 +95,15 @@ async def measure_pair(case: Case, setup: Setup, active: Cluster, standby: Clust
     return meter.per_workflow(workflows) | {"replicated_bytes": (active.link.bytes + standby.link.bytes - sent) / workflows}
 
 
-def start(cluster: Cluster, binary: Path | None, *, is_global: bool) -> int:
+async def start(cluster: InteropCluster, binary: Path | None, *, is_global: bool) -> int:
     try:
-        cluster.start(is_global=is_global, binary=binary)
-    except SystemExit as error:
+        await cluster.start_with(is_global=is_global, binary=binary)
+    except (ChildProcessError, TimeoutError) as error:
         raise CaseFailed(f"the server did not start: {cluster.log.read_text()[-1000:]}") from error
-    assert cluster.server
-    return int(cluster.server.pid)
+    return cluster.pid
 
 
-async def warm_up(cluster: Cluster, listing: Cluster) -> int:
+async def warm_up(cluster: InteropCluster, listing: InteropCluster) -> int:
     """Loads shards and opens connections. Returns the number of workflows that this took."""
     await cluster.client(NAMESPACE)
     options = ["--in-flight", "8", "--workflows", "32"]
@@ -113,7 +112,7 @@ async def warm_up(cluster: Cluster, listing: Cluster) -> int:
     return workflows
 
 
-async def bench(cluster: Cluster, workload: str, seconds: float, *options: str, namespace: str = NAMESPACE) -> dict[str, Any]:
+async def bench(cluster: InteropCluster, workload: str, seconds: float, *options: str, namespace: str = NAMESPACE) -> dict[str, Any]:
     """Runs the load generator and returns its report. Any failed call invalidates the run."""
     command = [servers.meridian(), "bench", "--address", cluster.address, "--namespace", namespace, "--output", "json"]
     command += ["--workload", workload, "--warmup", "0s", "--duration", f"{round(seconds * 1000)}ms", *options]
@@ -128,27 +127,26 @@ async def bench(cluster: Cluster, workload: str, seconds: float, *options: str, 
     return section
 
 
-async def wait_until_listed(cluster: Cluster, workflows: int) -> None:
+async def wait_until_listed(cluster: InteropCluster, workflows: int) -> None:
     """Visibility and replication are asynchronous, and their cost belongs to the run."""
     client = await cluster.client(NAMESPACE)
 
     async def are_listed() -> bool:
         return bool((await client.count_workflows("ExecutionStatus = 'Completed'", rpc_metadata=HERE)).count >= workflows)
 
-    await until(are_listed, f"{workflows} completed workflows to be listed")
+    await until(f"{workflows} completed workflows to be listed", are_listed)
 
 
-def sync_commits(temporal: Cluster) -> None:
+def sync_commits(temporal: InteropCluster) -> None:
     """Gives Temporal on SQLite the same durability as Meridian."""
-    temporal.configuration["persistence"]["datastores"]["main"]["sql"]["connectAttributes"]["synchronous"] = "2"
+    temporal.configure({"persistence": {"datastores": {"default": {"sql": {"connectAttributes": {"synchronous": "2"}}}}}})
 
 
 @contextlib.contextmanager
-def on_postgres(cluster: Cluster, postgres: Postgres, binary: Path | None) -> Iterator[None]:
+def on_postgres(cluster: InteropCluster, postgres: Postgres, binary: Path | None) -> Iterator[None]:
     """Creates the cluster's databases. Drops them afterwards, so that no later run pays for their vacuum."""
     names = ["temporal", "visibility"] if cluster.is_temporal else ["meridian"]
     datastores = {name: {"sql": postgres.create(f"{cluster.name}_{name}")} for name in names}
-    cluster.configuration["persistence"] |= {"datastores": datastores, "defaultStore": names[0], "visibilityStore": names[-1]}
     try:
         if cluster.is_temporal:
             for name, datastore in datastores.items():
@@ -157,10 +155,10 @@ def on_postgres(cluster: Cluster, postgres: Postgres, binary: Path | None) -> It
                 database = datastore["sql"]["databaseName"]
                 postgres.execute(database, f"""{(source / "schema.sql").read_text()};
                     CREATE TABLE schema_version AS SELECT 0 AS version_partition, '{database}' AS db_name, '{version}' AS curr_version""")
-        else:
-            file = cluster.folder / "schema.yaml"
-            file.write_text(json.dumps(cluster.configuration))
-            subprocess.run([str(binary), "schema", "setup", "--config", file], check=True, stdout=subprocess.DEVNULL)
+        replaced = {"default": None, **datastores}
+        cluster.configure({"persistence": {"datastores": replaced, "defaultStore": names[0], "visibilityStore": names[-1]}})
+        if not cluster.is_temporal:
+            subprocess.run([str(binary), "schema", "setup", "--config", cluster.config], check=True, stdout=subprocess.DEVNULL)
         yield
     finally:
         for datastore in datastores.values():

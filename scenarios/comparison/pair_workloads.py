@@ -12,7 +12,7 @@ from scenarios.comparison import usage
 from scenarios.comparison.cases import CaseFailed
 from scenarios.comparison.counts import WorkMeter
 from scenarios.comparison.frontends import NAMESPACE, bench
-from scenarios.comparison.production_pair import Pair
+from scenarios.comparison.production_pair import ProductionPair
 from scenarios.compat import servers
 from scenarios.interop.clusters import NAMES, accepted
 
@@ -27,7 +27,7 @@ FAN_OUT_WIDTHS = [190, 1900]
 FAN_OUT_ACTIVITIES = 3800
 
 
-def meter_of(pair: Pair) -> usage.CpuMeter:
+def meter_of(pair: ProductionPair) -> usage.CpuMeter:
     return usage.CpuMeter(**pair.pids, PostgreSQL=pair.postgres.pid)
 
 
@@ -37,7 +37,7 @@ def cpu_ms(meter: usage.CpuMeter, count: float) -> Figures:
     return {name: used[f"{name}_cpu_ms"] for name in meter.pids}
 
 
-async def idle(pair: Pair, _duration: float) -> Figures:
+async def idle(pair: ProductionPair, _duration: float) -> Figures:
     # Shards load and streams open during the first period.
     await asyncio.sleep(IDLE_SECONDS)
     meter = meter_of(pair)
@@ -48,7 +48,7 @@ async def idle(pair: Pair, _duration: float) -> Figures:
     }
 
 
-async def one_activity(pair: Pair, duration: float) -> Figures:
+async def one_activity(pair: ProductionPair, duration: float) -> Figures:
     before, meter = pair.runs(), meter_of(pair)
     section = await bench(pair.active, "w2", duration, "--in-flight", str(IN_FLIGHT))
     proportional = sum(usage.proportional_memory_mb(pid) for pid in pair.pids.values())
@@ -63,7 +63,7 @@ async def one_activity(pair: Pair, duration: float) -> Figures:
     }
 
 
-async def counts(pair: Pair, duration: float) -> Figures:
+async def counts(pair: ProductionPair, duration: float) -> Figures:
     """Counts the work for each W2 before its expiry. Temporal is left out, because it cannot keep the rate on a small machine."""
     if pair.active.is_temporal:
         return {}
@@ -82,7 +82,7 @@ def go_program() -> Path:
     return Path(program)
 
 
-async def go_sdk(pair: Pair, duration: float) -> Figures:
+async def go_sdk(pair: ProductionPair, duration: float) -> Figures:
     before, meter = pair.runs(), meter_of(pair)
     command = [str(go_program()), pair.active.address, NAMESPACE, str(IN_FLIGHT), f"{duration}s"]
     output = await asyncio.to_thread(subprocess.check_output, command, env=pair.active.environment)
@@ -91,7 +91,7 @@ async def go_sdk(pair: Pair, duration: float) -> Figures:
     return {"workflows/s": totals["workflows"] / totals["seconds"], "CPU, ms": sum(cpu_ms(meter, totals["workflows"]).values())}
 
 
-async def fan_out(pair: Pair, _duration: float) -> Figures:
+async def fan_out(pair: ProductionPair, _duration: float) -> Figures:
     """Temporal is left out, because it needs minutes for each wide workflow on a small machine."""
     figures: Figures = {}
     for width in [] if pair.active.is_temporal else FAN_OUT_WIDTHS:
@@ -106,7 +106,7 @@ async def fan_out(pair: Pair, _duration: float) -> Figures:
     return figures
 
 
-async def switchover(pair: Pair, _duration: float) -> Figures:
+async def switchover(pair: ProductionPair, _duration: float) -> Figures:
     """Moves the namespace there and back twice. Temporal has no such command."""
     if pair.active.is_temporal:
         return {}
@@ -119,6 +119,6 @@ async def switchover(pair: Pair, _duration: float) -> Figures:
     return {"write pause, ms": median(pauses)}
 
 
-WORKLOADS: dict[str, Callable[[Pair, float], Awaitable[Figures]]] = {
+WORKLOADS: dict[str, Callable[[ProductionPair, float], Awaitable[Figures]]] = {
     "idle": idle, "w2": one_activity, "go-sdk": go_sdk, "fan-out": fan_out, "switchover": switchover, "counts": counts,
 }

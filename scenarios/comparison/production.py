@@ -19,7 +19,7 @@ from scenarios.comparison import builds, pair_workloads, report
 from scenarios.comparison.cases import SERVERS, CaseFailed
 from scenarios.comparison.production_pair import production_pair
 from scenarios.comparison.run import executable, positive, prepare_process, subset_of
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 
 # Temporal keeps a pool for each service and store. The counts are read from the log.
 POSTGRES_OPTIONS = "-c max_connections=400 -c shared_buffers=512MB -c wal_keep_size=512MB"

@@ -2,24 +2,15 @@
 
 import asyncio
 import contextlib
-import json
-import subprocess
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
 from pathlib import Path
 
 from scenarios.comparison.cases import CaseFailed
 from scenarios.comparison.frontends import NAMESPACE, TEMPORAL_SETTINGS, on_postgres
-from scenarios.compat import servers
-from scenarios.frozen.stores import Postgres
-from scenarios.interop.clusters import (
-    MERIDIAN,
-    NAMES,
-    Cluster,
-    Pairing,
-    accepted,
-    until,
-)
+from scenarios.harness.cluster import ONE_PROCESS, SEPARATE_SERVICES
+from scenarios.harness.pair import Pair
+from scenarios.harness.postgres import Postgres
+from scenarios.interop.clusters import MERIDIAN, InteropCluster, Pairing, until
 
 # Longer than the timeouts of the workloads, whose timers would otherwise read deleted runs.
 RETENTION_SECONDS = 15
@@ -30,15 +21,14 @@ SETTINGS = TEMPORAL_SETTINGS | {"system.clusterMetadataRefreshInterval": "3s", "
 MERIDIAN_SETTINGS = {"history.maximumBufferedEventsBatch": 4_000}
 
 
-@dataclass
-class Pair:
-    active: Cluster
-    standby: Cluster
-    postgres: Postgres
-    # The server processes, by names such as "standby history".
-    pids: dict[str, int]
+class ProductionPair(Pair[InteropCluster]):
+    def __init__(self, active: InteropCluster, standby: InteropCluster, postgres: Postgres) -> None:
+        super().__init__(active, standby)
+        self.postgres = postgres
+        # The server processes, by names such as "standby history".
+        self.pids: dict[str, int] = {}
 
-    def query(self, cluster: Cluster, sql: str) -> str:
+    def query(self, cluster: InteropCluster, sql: str) -> str:
         database = f"{cluster.name}_{'temporal' if cluster.is_temporal else 'meridian'}"
         return str(self.postgres.query(database, sql))
 
@@ -58,23 +48,29 @@ class Pair:
             return True
 
         await asyncio.sleep(RETENTION_SECONDS)
-        await until(have_expired, f"{workflows} workflows to be replicated and to expire", 180, every=1)
+        await until(f"{workflows} workflows to be replicated and to expire", have_expired, seconds=180, every=1)
 
 
 @contextlib.asynccontextmanager
-async def production_pair(binary: Path | None, postgres: Postgres, shards: int, port: int, folder: Path) -> AsyncIterator[Pair]:
+async def production_pair(binary: Path | None, postgres: Postgres, shards: int, port: int, folder: Path) -> AsyncIterator[ProductionPair]:
     """Runs two clusters of the Meridian binary, or of Temporal Server if there is none."""
     release, settings = (MERIDIAN, MERIDIAN_SETTINGS) if binary else ("1.32", SETTINGS)
     pairing = Pairing((release, release), (shards, shards), tls=True, tuning=settings)
+    # Temporal has one process, in which its services also use gRPC.
+    layout = SEPARATE_SERVICES if binary else ONE_PROCESS
     with contextlib.ExitStack() as stack:
-        active, standby = (Cluster(pairing, at, port + 10 * at, folder) for at in range(2))
-        pair = Pair(active, standby, postgres, {})
+        active, standby = (InteropCluster(pairing, at, port + 10 * at, folder, layout) for at in range(2))
+        pair = ProductionPair(active, standby, postgres)
         for side, cluster in [("active", active), ("standby", standby)]:
             stack.enter_context(on_postgres(cluster, postgres, binary))
-            pair.pids |= {f"{side} {name}".strip(): pid for name, pid in start(cluster, binary, stack).items()}
-        await accepted(active, "cluster", "upsert", "--frontend-address", standby.address)
-        await accepted(standby, "cluster", "upsert", "--frontend-address", active.address)
-        await accepted(active, "namespace", "register", "-n", NAMESPACE, "--retention-days", "1", "--clusters", ",".join(NAMES), "--active-cluster", NAMES[0])
+            stack.callback(cluster.kill)
+            try:
+                await cluster.start(binary)
+            except ChildProcessError as error:
+                raise CaseFailed(f"the server did not start: {error}") from error
+            pair.pids |= {f"{side} {host.services[0]}" if binary else side: host.pid for host in cluster.hosts}
+        await pair.connect_clusters(retry=True)
+        await pair.register(NAMESPACE, "--retention-days 1", retry=True)
         for cluster in (active, standby):
             await cluster.client(NAMESPACE)
         # A replication message from before the edit can undo it.
@@ -83,25 +79,7 @@ async def production_pair(binary: Path | None, postgres: Postgres, shards: int, 
         yield pair
 
 
-def start(cluster: Cluster, binary: Path | None, stack: contextlib.ExitStack) -> dict[str, int]:
-    """Starts a process for each service. Temporal has one process, in which its services also use gRPC."""
-    cluster.configuration["clusterMetadata"]["enableGlobalNamespace"] = True
-    file = cluster.folder / "configuration.yaml"
-    file.write_text(json.dumps(cluster.configuration))
-    commands = {name: [str(binary), "server", "--services", name] for name in cluster.configuration["services"]} if binary else {"": [servers.temporal_server()]}
-    processes = {}
-    for name, command in commands.items():
-        log = stack.enter_context(cluster.log.open("a"))
-        processes[name] = stack.enter_context(subprocess.Popen([*command, "--config", str(file)], stdout=log, stderr=log))
-        stack.callback(processes[name].kill)
-    try:
-        servers.wait_for(next(iter(processes.values())), cluster.port, cluster.log)
-    except SystemExit as error:
-        raise CaseFailed(f"the server did not start: {cluster.log.read_text()[-1000:]}") from error
-    return {name: process.pid for name, process in processes.items()}
-
-
-def shorten_retention(pair: Pair, cluster: Cluster) -> bool:
+def shorten_retention(pair: ProductionPair, cluster: InteropCluster) -> bool:
     """Edits the stored namespace, because the servers accept no retention below a day. Returns whether it had to."""
     table, counter, column = ("namespaces", "namespace_metadata", "notification_version") if cluster.is_temporal else ("namespace", "namespace_counter", "version")
     stored = bytes.fromhex(pair.query(cluster, f"SELECT encode(data, 'hex') FROM {table} WHERE name = '{NAMESPACE}'"))

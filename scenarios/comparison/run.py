@@ -30,7 +30,7 @@ from scenarios.comparison.cases import (
     Run,
     schedule,
 )
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 
 
 def subset_of(choices: Iterable[str]) -> Callable[[str], list[str]]:

@@ -18,8 +18,14 @@ from temporalio.client import Client
 
 from scenarios.comparison import builds, frontends, usage
 from scenarios.comparison.cases import CaseFailed
-from scenarios.frozen.stores import postgres_server
-from scenarios.interop.clusters import MERIDIAN, Cluster, Pairing, accepted, until
+from scenarios.harness.postgres import postgres_server
+from scenarios.interop.clusters import (
+    MERIDIAN,
+    InteropCluster,
+    Pairing,
+    accepted,
+    until,
+)
 
 SOAK_WORKLOADS = ["w1", "w2", "w3", "w5"]
 # Runs to open between two progress lines.
@@ -49,14 +55,14 @@ def progress(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-async def start(cluster: Cluster, binary: Path) -> int:
-    pid = frontends.start(cluster, binary, is_global=False)
+async def start(cluster: InteropCluster, binary: Path) -> int:
+    pid = await frontends.start(cluster, binary, is_global=False)
     await accepted(cluster, "namespace", "register", "--namespace", frontends.NAMESPACE)
     await frontends.warm_up(cluster, cluster)
     return pid
 
 
-async def soak(cluster: Cluster, arguments: argparse.Namespace) -> dict[str, Any]:
+async def soak(cluster: InteropCluster, arguments: argparse.Namespace) -> dict[str, Any]:
     pid = await start(cluster, arguments.binary)
     began, workflows = time.monotonic(), 0
     end = began + 60 * arguments.minutes
@@ -71,7 +77,7 @@ async def soak(cluster: Cluster, arguments: argparse.Namespace) -> dict[str, Any
     return {"rounds": rounds, "peak_memory_mb": usage.peak_memory_mb(pid)}
 
 
-async def open_runs(full: Cluster, empty: Cluster, arguments: argparse.Namespace) -> dict[str, Any]:
+async def open_runs(full: InteropCluster, empty: InteropCluster, arguments: argparse.Namespace) -> dict[str, Any]:
     pid = await start(full, arguments.binary)
     opened = 0
     while opened < arguments.runs:
@@ -88,26 +94,29 @@ async def open_runs(full: Cluster, empty: Cluster, arguments: argparse.Namespace
         progress(f"W1 on the {name} database: {rates[name][-1]:,.0f} workflows/s")
     result = {"open_runs": opened, "per_second": rates, "peak_memory_mb": usage.peak_memory_mb(pid)}
     result["full_to_empty"] = median(rates["full"]) / median(rates["empty"])
-    for name, end in [("stop", full.stop), ("kill", full.kill)]:
+    for name in ["stop", "kill"]:
         seconds = []
         for _ in range(3):
-            end()
+            if name == "stop":
+                await full.stop()
+            else:
+                full.kill()
             seconds.append(await restart(full, arguments.binary))
             progress(f"restart after a {name}: {seconds[-1]:.2f} s")
         result[f"restart_after_{name}_seconds"] = seconds
     return result
 
 
-async def restart(cluster: Cluster, binary: Path) -> float:
+async def restart(cluster: InteropCluster, binary: Path) -> float:
     """Returns the time from launching the server until it has stored a new workflow."""
     began = time.monotonic()
-    frontends.start(cluster, binary, is_global=False)
+    await frontends.start(cluster, binary, is_global=False)
 
     async def has_started() -> bool:
         client = await Client.connect(cluster.address, namespace=frontends.NAMESPACE)
         return bool(await client.start_workflow("restart", id=f"restart-{time.time_ns()}", task_queue="restart"))
 
-    await until(has_started, "a start after the restart", every=0.01)
+    await until("a start after the restart", has_started, every=0.01)
     return time.monotonic() - began
 
 

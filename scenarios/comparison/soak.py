@@ -22,9 +22,9 @@ from matplotlib.figure import Figure
 
 from scenarios.comparison import builds, soak_load, usage
 from scenarios.comparison.frontends import NAMESPACE, bench
-from scenarios.comparison.production_pair import Pair, production_pair
+from scenarios.comparison.production_pair import ProductionPair, production_pair
 from scenarios.comparison.run import executable, positive, prepare_process
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 from scenarios.python.program import run_and_exit
 
 # The run has 30 periods of equal length. The burst's timers start, fire and expire within its periods.
@@ -54,7 +54,7 @@ class Sample:
     statements: dict[str, float]
 
 
-async def run_period(pair: Pair, seconds: float, rate: float) -> Sample:
+async def run_period(pair: ProductionPair, seconds: float, rate: float) -> Sample:
     pair.postgres.query("postgres", "SELECT pg_stat_statements_reset()")
     section = await bench(pair.active, "w2", seconds, "--rate", str(rate))
     rows = [line.split("|", 2) for line in pair.postgres.query("postgres", STATEMENTS).splitlines()]
@@ -71,7 +71,7 @@ async def run_period(pair: Pair, seconds: float, rate: float) -> Sample:
     )
 
 
-async def soak(pair: Pair, arguments: argparse.Namespace) -> list[Sample]:
+async def soak(pair: ProductionPair, arguments: argparse.Namespace) -> list[Sample]:
     seconds = 60 * arguments.minutes / len(PERIODS)
     rate = arguments.rate or (await bench(pair.active, "w2", 30))["per_second"] / 2
     print(f"starting {rate:.0f} workflows a second", file=sys.stderr)

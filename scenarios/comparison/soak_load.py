@@ -22,8 +22,8 @@ from temporalio.client import Client
 from temporalio.common import Priority
 
 from scenarios.comparison.cases import CaseFailed
-from scenarios.comparison.production_pair import Pair
-from scenarios.interop.clusters import Cluster, until
+from scenarios.comparison.production_pair import ProductionPair
+from scenarios.interop.clusters import InteropCluster, until
 
 STARVED = "starved"
 URGENT_BACKLOG = 50
@@ -73,12 +73,12 @@ async def fire_timers(client: Client, count: int, delay: float) -> float:
             await handles.pop().terminate()
         return not handles
 
-    await until(have_fired, f"{count} timers to fire", 600, every=1)
+    await until(f"{count} timers to fire", have_fired, seconds=600, every=1)
     return time.monotonic() - due
 
 
 @contextlib.contextmanager
-def snapshot(pair: Pair, cluster: Cluster) -> Iterator[None]:
+def snapshot(pair: ProductionPair, cluster: InteropCluster) -> Iterator[None]:
     """Holds a snapshot of a cluster's database, as pg_dump does."""
     command = [str(pair.postgres.programs / "psql"), "-qAt", "-h", "127.0.0.1", "-p", str(pair.postgres.port), "-U", "meridian", f"{cluster.name}_meridian"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:

@@ -11,8 +11,11 @@ import tempfile
 import time
 import urllib.request
 
-from scenarios.console.secured import CLUSTER_STEP, HTTP_OFFSET, http
+from scenarios.console.secured import http
 
+# Offsets from the first port of `meridian up`.
+CLUSTER_STEP = 100
+HTTP_OFFSET = 10
 REQUESTS = 10
 SETTLE_SECONDS = 600
 

@@ -1,6 +1,7 @@
 """Operates two clusters through the console, in Chromium. Exits with 1 on the first failure."""
 
 import argparse
+import asyncio
 import json
 import os
 import signal
@@ -14,20 +15,23 @@ from pathlib import Path
 
 from selenium.webdriver.common.keys import Keys
 
-from scenarios.console.secured import NAMES, TIMEOUT, Cluster, Issuer, Witness, wait_for
+from scenarios.console.secured import TIMEOUT, Issuer, SecuredCluster, wait_for
 from scenarios.console.viewer import Viewer
+from scenarios.harness.pair import Pair
+from scenarios.harness.witness import Witness
 
 # Markup, shell syntax and the separators of a query.
 HOSTILE = "<img src=x onerror=alert(1)> it's \"$(true)\" &a=b"
 REASON = "<marquee>west's turn</marquee>"
 WORKFLOW = "order-<marquee>17"
-WITNESS_OFFSET = 7
+WITNESS_OFFSET = 11
+WITNESS_TLS = "--tls-cert certs/witness.pem --tls-key certs/witness.key --tls-client-ca certs/ca.pem"
 
 
 @dataclass
 class Site:
-    west: Cluster
-    east: Cluster
+    west: SecuredCluster
+    east: SecuredCluster
     witness: Witness
     viewer: Viewer
     issuer: Issuer
@@ -42,15 +46,14 @@ def connect(site: Site) -> None:
     west, east = site.west, site.east
     for cluster in (west, east):
         cluster.wait_until_serving()
-    west.connect(east)
-    east.connect(west)
+    asyncio.run(Pair(west, east).connect_clusters())
 
 
 def prepare(site: Site) -> None:
     west = site.west
     for name in ("billing", "shipping", HOSTILE):
-        west.cli("namespace", "register", "--namespace", name, "--clusters", "west,east")
-    west.cli("namespace", "register", "--namespace", "scratch")
+        west.command("namespace", "register", "--namespace", name, "--clusters", "west,east")
+    west.command("namespace", "register", "--namespace", "scratch")
     start = {"workflowType": {"name": "Order"}, "taskQueue": {"name": "orders"}}
     west.post(HOSTILE, "workflows", WORKFLOW, body=start)
     site.invoice_run_id = west.post("billing", "workflows", "invoice-4", body=start)["runId"]
@@ -95,11 +98,11 @@ def a_reader_sees_the_state_and_cannot_act(site: Site) -> None:
 
     on_billing = ("--namespace", "billing")
     for cluster in (site.west, site.east):
-        cluster.cli("replication", "status", token=token)
-        cluster.cli("preflight", *on_billing, "--to", "east", token=token)
-        cluster.cli("failover", "list", *on_billing, token=token)
-        assert cluster.cli("ledger", "export", *on_billing, token=token) == []
-        cluster.cli("plan", "list", token=token)
+        cluster.command("replication", "status", token=token)
+        cluster.command("preflight", *on_billing, "--to", "east", token=token)
+        cluster.command("failover", "list", *on_billing, token=token)
+        assert cluster.command("ledger", "export", *on_billing, token=token) == []
+        cluster.command("plan", "list", token=token)
         for action in (("namespace", "switchover"), ("namespace", "failover"), ("replication", "repair")):
             refused = cluster.run(*action, *on_billing, "--to", "east", token=token)
             assert refused.returncode != 0 and "(PermissionDenied)" in refused.stdout + refused.stderr, refused
@@ -189,10 +192,10 @@ def the_survivor_forces_a_failover(site: Site) -> None:
     viewer.see("east is healthy")
     # West does not receive this signal before east dies.
     west.connect(east, "--disable-replication")
-    wait_for("the streams are closed", lambda: not east.cli("replication", "status", "--streams-only")["remotes"][0]["connected_shards"])
+    wait_for("the streams are closed", lambda: not east.command("replication", "status", "--streams-only")["remotes"][0]["connected_shards"])
     east.post(HOSTILE, "workflows", WORKFLOW, "signal", "pay", body={"requestId": "pay-17"})
 
-    east.process.send_signal(signal.SIGSTOP)
+    east.send_signal(signal.SIGSTOP)
     viewer.open(west)
     viewer.see("Not protected: 3 of 3", "Active is unavailable", "east does not respond", "Last contact")
     east.kill()
@@ -242,7 +245,7 @@ def the_ledger_fills_when_the_old_cluster_returns(site: Site) -> None:
 
 def a_damaged_run_shows_as_a_dead_letter(site: Site) -> None:
     viewer, east = site.viewer, site.east
-    wait_for("east has a dead letter", lambda: any(queue["messages"] for queue in east.cli("dlq", "list")))
+    wait_for("east has a dead letter", lambda: any(queue["messages"] for queue in east.command("dlq", "list")))
     viewer.open(east, "/dead-letters")
     viewer.see("Replication tasks from west", "invoice-4", "--source-cluster west")
     viewer.inspect("dead-letter")
@@ -283,7 +286,7 @@ def submit(site: Site, change: str, **fields: str) -> None:
 def the_controls_change_the_protection(site: Site) -> None:
     viewer = site.viewer
     for name in ("billing", "orders"):
-        site.west.cli("namespace", "register", "--namespace", name, "--clusters", "west,east")
+        site.west.command("namespace", "register", "--namespace", name, "--clusters", "west,east")
     for cluster in (site.east, site.west):
         viewer.open(cluster)
         viewer.sign_in(site.admin)
@@ -311,7 +314,7 @@ def the_controls_change_the_protection(site: Site) -> None:
 
 
 def a_dead_witness_disarms_failover(site: Site) -> None:
-    site.witness.process.send_signal(signal.SIGSTOP)
+    site.witness.send_signal(signal.SIGSTOP)
     wait_for("a page load shows the verdict", lambda: "(not armed)" in site.west.first_page())
     site.witness.kill()
     wait_until_shown(site, ".witness .badge", "Unavailable")
@@ -331,11 +334,11 @@ def the_active_cluster_continues_alone(site: Site) -> None:
     viewer.inspect("overview-alone")
     site.east.restart()
 
-    def lists_the_outage_once(cluster: Cluster) -> bool:
+    def lists_the_outage_once(cluster: SecuredCluster) -> bool:
         viewer.open(cluster, "/timeline", namespace="orders")
         events = [item.text for item in viewer.driver.find_elements("css selector", ".history li")]
         # An overloaded machine can add an outage of its own.
-        outages = len(site.west.cli("failover", "list", "--namespace", "orders"))
+        outages = len(site.west.command("failover", "list", "--namespace", "orders"))
         return "Arming" in events[0] and sum("Loss of the standby" in event for event in events) == outages
 
     for cluster in (site.west, site.east):
@@ -395,17 +398,19 @@ def started(out: Path, args: argparse.Namespace, settings: dict[str, object]) ->
     subprocess.run([binary, "certs", "issue", "--dir", out / "certs", "--clusters", "west,east,witness"], check=True)
     issuer = Issuer(out)
     with ExitStack() as cleanup:
-        witness = Witness(binary, out, args.port_base + WITNESS_OFFSET)
+        witness = Witness(binary, out, args.port_base + WITNESS_OFFSET, WITNESS_TLS)
+        witness.start()
         cleanup.callback(witness.kill)
-        settings = {"system.witnessAddress": witness.address, **settings}
-        (out / "settings.yaml").write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()}))
-        clusters = []
-        for name in NAMES:
-            clusters.append(Cluster(binary, out, name, args.port_base, issuer.token("setup", "temporal-system:admin")))
-            cleanup.callback(clusters[-1].kill)
+        token = issuer.token("setup", "temporal-system:admin")
+        west = SecuredCluster("west", binary, out, args.port_base, token)
+        east = SecuredCluster("east", binary, out, args.port_base + 100, token)
+        pair = cleanup.enter_context(Pair(west, east))
+        for cluster in pair:
+            cluster.write_settings({"system.witnessAddress": witness.address, **settings})
+        asyncio.run(pair.start())
         viewer = Viewer(out, args.screenshots)
         cleanup.callback(viewer.close)
-        yield Site(clusters[0], clusters[1], witness, viewer, issuer)
+        yield Site(west, east, witness, viewer, issuer)
 
 
 def run(site: Site, steps: Sequence[Callable[[Site], None]]) -> None:

@@ -4,7 +4,7 @@ import shutil
 import urllib.parse
 from pathlib import Path
 
-from scenarios.console.secured import Cluster
+from scenarios.console.secured import SecuredCluster
 from scenarios.webui.browser import Browser
 
 DESKTOP, PHONE = 1280, 390
@@ -22,7 +22,7 @@ class Viewer(Browser):
         self._takes_screenshots = takes_screenshots
         self._resize(DESKTOP, 900)
 
-    def open(self, cluster: Cluster, path: str = "", **parameters: str) -> None:
+    def open(self, cluster: SecuredCluster, path: str = "", **parameters: str) -> None:
         self.driver.get(f"{cluster.url}/console{path}?{urllib.parse.urlencode(parameters)}")
 
     def sign_in(self, token: str) -> None:

@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 from scenarios.deploy.guide import profile, require_failure, run_workflows_as_client
-from scenarios.deploy.harness import MERIDIAN, meridian, run, sandbox, stop, wait_for
 from scenarios.deploy.hosts import Network
+from scenarios.deploy.sandbox import MERIDIAN, meridian, run, sandbox, stop, wait_for
 
 OWN_EDITS = {"meridian.yaml": "log: { level: warn }\n", "settings.yaml": "frontend.namespaceRPS: [{ value: 500 }]\n"}
 

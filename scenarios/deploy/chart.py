@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from scenarios.deploy.console import check_console
-from scenarios.deploy.harness import (
+from scenarios.deploy.kube import Kubernetes
+from scenarios.deploy.sandbox import (
     DEPLOY,
     LOGS,
     get,
@@ -19,8 +20,7 @@ from scenarios.deploy.harness import (
     switch_over,
     wait_for,
 )
-from scenarios.deploy.kube import Kubernetes
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 
 CHART = DEPLOY / "helm/meridian"
 

@@ -5,7 +5,7 @@ import ssl
 from http.client import HTTPConnection
 from pathlib import Path
 
-from scenarios.deploy.harness import wait_for
+from scenarios.deploy.sandbox import wait_for
 
 
 def open_page(address: str, tls: ssl.SSLContext, path: str) -> str:

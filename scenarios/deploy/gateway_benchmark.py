@@ -20,7 +20,7 @@ from temporalio.api.workflowservice.v1 import (
 from temporalio.client import Client
 from temporalio.service import WorkflowService
 
-from scenarios.deploy.harness import (
+from scenarios.deploy.sandbox import (
     MERIDIAN,
     ROOT,
     Sandbox,
@@ -29,7 +29,7 @@ from scenarios.deploy.harness import (
     sandbox,
     wait_for,
 )
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 from scenarios.python.program import run_and_exit
 
 FRONTEND = "127.0.0.1:7233"

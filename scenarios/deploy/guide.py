@@ -11,7 +11,8 @@ import urllib.request
 from functools import partial
 from pathlib import Path
 
-from scenarios.deploy.harness import (
+from scenarios.deploy.hosts import BRIDGE, SUBNET, Host, Network
+from scenarios.deploy.sandbox import (
     LOGS,
     MERIDIAN,
     ROOT,
@@ -21,8 +22,7 @@ from scenarios.deploy.harness import (
     sandbox,
     wait_for,
 )
-from scenarios.deploy.hosts import BRIDGE, SUBNET, Host, Network
-from scenarios.frozen.stores import Postgres, postgres_server
+from scenarios.harness.postgres import Postgres, postgres_server
 from scenarios.manual.page import Page, blocks
 
 GUIDE = ROOT / "docs/guides/connect-clusters.md"

@@ -4,7 +4,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from scenarios.deploy.harness import LOGS, MERIDIAN, Sandbox, run, wait_for
+from scenarios.deploy.sandbox import LOGS, MERIDIAN, Sandbox, run, wait_for
 
 SUBNET = "10.76.0"
 # The address of the check itself, and of its databases.

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from scenarios.deploy.console import check_console
-from scenarios.deploy.harness import (
+from scenarios.deploy.sandbox import (
     DEPLOY,
     LOGS,
     Sandbox,
@@ -24,7 +24,7 @@ from scenarios.deploy.harness import (
     switch_over,
     wait_for,
 )
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.postgres import postgres_server
 
 ADDRESSES = {"west": "127.0.1.1", "east": "127.0.2.1"}
 HEALTH_CHECKS = ["temporal operator cluster health", "tctl --address west:7233 workflow list", "nc -z west 7233"]
@@ -130,7 +130,7 @@ def main() -> None:
         check_variables(box, image, {})
         postgres = {"DB": "postgres12", "POSTGRES_SEEDS": "west-db", "POSTGRES_USER": "meridian", "POSTGRES_PWD": "a: \"#'${"}
         check_variables(box, image, {**postgres, "VISIBILITY_DBNAME": "lists"})
-        assert "INSERT INTO public.visibility " in database.dump("lists")["lists.sql"]
+        assert "INSERT INTO public.visibility " in database.run_client("pg_dump", "--inserts", "lists")
         # The database listens on IPv4, so this is its address in IPv6 notation.
         check_ipv6(box, image, {**postgres, "POSTGRES_SEEDS": "::ffff:127.0.0.1"})
         check_compose(box, image)

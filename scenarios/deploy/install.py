@@ -3,7 +3,7 @@
 import json
 import os
 
-from scenarios.deploy.harness import (
+from scenarios.deploy.sandbox import (
     LOGS,
     MERIDIAN,
     ROOT,

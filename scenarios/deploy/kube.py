@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
-from scenarios.deploy.harness import MERIDIAN, Sandbox, run, wait_for
+from scenarios.deploy.sandbox import MERIDIAN, Sandbox, run, wait_for
 
 SERVER = "https://127.0.0.1:6443"
 GROUPS = {

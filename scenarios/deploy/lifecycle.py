@@ -30,8 +30,8 @@ from scenarios.deploy.guide import (
     profile,
     require_failure,
 )
-from scenarios.deploy.harness import LOGS, ROOT, meridian, run, sandbox, stop, wait_for
 from scenarios.deploy.hosts import Network
+from scenarios.deploy.sandbox import LOGS, ROOT, meridian, run, sandbox, stop, wait_for
 from scenarios.manual import document
 from scenarios.manual.page import Page
 

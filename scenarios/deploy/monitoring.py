@@ -20,8 +20,8 @@ from temporalio.api.workflowservice.v1 import (
 )
 from temporalio.client import Client
 
-from scenarios.deploy import pair
-from scenarios.deploy.harness import (
+from scenarios.deploy import monitored
+from scenarios.deploy.sandbox import (
     DEPLOY,
     ROOT,
     Sandbox,
@@ -30,7 +30,6 @@ from scenarios.deploy.harness import (
     run,
     run_workflows,
     sandbox,
-    stop,
     switch_over,
     wait_for,
 )
@@ -53,7 +52,7 @@ def firing(alerts: str) -> str:
     return f'ALERTS{{alertstate="firing", alertname=~"Meridian({alerts})"}}'
 
 
-def start_prometheus(box: Sandbox) -> None:
+def start_prometheus(box: Sandbox, ports: list[int]) -> None:
     run("promtool", "check", "rules", "--lint-fatal", ALERTS)
     run("promtool", "test", "rules", ROOT / "scenarios/deploy/alerts.test.yaml")
     rules = ALERTS.read_text()
@@ -64,7 +63,7 @@ def start_prometheus(box: Sandbox) -> None:
         assert f"\n| `{metric}` |" in reference, f"an alert uses the unknown metric {metric}"
     # Only the waiting times are shortened, from minutes to seconds.
     box.write("alerts.yaml", re.sub(r"(for: \d+)m", r"\1s", rules))
-    job = {"job_name": "meridian", "static_configs": [{"targets": [f"{host}:9090" for host in pair.HOSTS.values()]}]}
+    job = {"job_name": "meridian", "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in ports]}]}
     intervals = {"scrape_interval": "2s", "evaluation_interval": "2s"}
     box.write("prometheus.yml", {"global": intervals, "rule_files": ["alerts.yaml"], "scrape_configs": [job]})
     box.start(
@@ -135,15 +134,18 @@ def check_dashboards(since: float) -> bool:
 def main() -> None:
     with sandbox() as box:
         since = time.time()
-        start_prometheus(box)
-        west, east = pair.start(box, "west"), pair.start(box, "east")
-        pair.connect()
+        pair = monitored.configure(box)
+        west, east = pair
+        start_prometheus(box, [host.metrics_port for cluster in pair for host in cluster.hosts])
+        monitored.start(west)
+        monitored.start(east)
+        monitored.replicate(pair)
         expect("sum(up) == 2")
         asyncio.run(fail_one_and_terminate_one())
-        run_workflows("127.0.0.2:7233")
+        run_workflows(east.address)
         expect("sum(workflow_failed) == 1 and sum(workflow_terminate) == 1")
         switch_over(meridian)
-        run_workflows("127.0.0.1:7233")
+        run_workflows(west.address)
         expect('meridian_namespace_loss_window_seconds{cluster="west"} >= 0')
         expect('absent(meridian_namespace_loss_window_seconds{cluster="east"})')
         expect("absent(ALERTS)")
@@ -151,15 +153,15 @@ def main() -> None:
 
         print("killing the standby")
         west.kill()
-        run_workflows("127.0.0.2:7233")
+        run_workflows(east.address)
         for alert in ("ProcessDown", "PeerDown", "ReplicationLag"):
             expect(firing(alert))
         expect_states("red", "Peer connections", "Ready to switch over")
         expect_states("orange", "Longest lag")
 
         print("stopping the active cluster, and restarting the standby")
-        stop(east)
-        pair.start(box, "west")
+        asyncio.run(east.stop())
+        monitored.start(west)
         expect(firing("DataAtRisk"))
         expect_states("red", "Longest loss window", "Active clusters")
 
@@ -169,7 +171,7 @@ def main() -> None:
             database.execute(
                 "UPDATE main.history_node SET data = x'ff' WHERE tree_id = (SELECT tree_id FROM main.history_node EXCEPT SELECT tree_id FROM west.history_node)"
             )
-        pair.start(box, "east")
+        monitored.start(east)
         expect(firing("DeadLetters"))
         expect_states("orange", "Dead letters now")
         expect(f"absent({firing('ProcessDown|PeerDown')})")

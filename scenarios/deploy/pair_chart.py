@@ -4,9 +4,9 @@ import json
 from pathlib import Path
 
 from scenarios.deploy.guide import certificate, require_failure
-from scenarios.deploy.harness import DEPLOY, meridian, sandbox, switch_over, wait_for
 from scenarios.deploy.kube import Kubernetes
-from scenarios.frozen.stores import postgres_server
+from scenarios.deploy.sandbox import DEPLOY, meridian, sandbox, switch_over, wait_for
+from scenarios.harness.postgres import postgres_server
 
 SUBNETS = {"west": "127.0.1", "east": "127.0.2"}
 

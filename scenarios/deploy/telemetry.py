@@ -19,17 +19,9 @@ from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
 from temporalio.client import Client
 
-from scenarios.deploy import pair
-from scenarios.deploy.harness import (
-    LOGS,
-    MERIDIAN,
-    Sandbox,
-    meridian,
-    sandbox,
-    stop,
-    wait_for,
-)
-from scenarios.frozen.stores import postgres_server
+from scenarios.deploy import monitored
+from scenarios.deploy.sandbox import LOGS, Sandbox, sandbox, wait_for
+from scenarios.harness.postgres import postgres_server
 from scenarios.python.program import run_and_exit
 
 CLIENT_SPAN = "0123456789abcdef"
@@ -91,8 +83,8 @@ def start_receivers(box: Sandbox) -> None:
     wait_for("StatsD", lambda: "server is up" in (LOGS / "statsd.log").read_text())
 
 
-async def call_standby() -> None:
-    client = await Client.connect("127.0.0.2:7233")
+async def call_standby(address: str) -> None:
+    client = await Client.connect(address)
     headers = {"traced": f"00-{START}-{CLIENT_SPAN}-01", "unsampled": f"00-{UNSAMPLED}-{CLIENT_SPAN}-00", "malformed": "00-x"}
     for name, header in headers.items():
         await client.start_workflow("any", id=name, task_queue=name, rpc_metadata={"traceparent": header})
@@ -121,37 +113,24 @@ def flushed(kind: str, name: str) -> list[float]:
 def main() -> None:
     with sandbox() as box:
         start_receivers(box)
-        west, east = pair.configuration("west"), pair.configuration("east")
-        west["persistence"]["datastores"]["default"] = {
-            "sql": box.stack.enter_context(postgres_server(box.folder, 5432)).create("west")
-        }
-        east["global"]["metrics"]["statsd"] = {"hostPort": "127.0.0.1:8125", "prefix": "temporal"}
-        config = box.write("backend.yaml", west)
-        meridian(f"schema setup --config {config}")
-        servers = [
-            box.start(
-                "west",
-                MERIDIAN,
-                "server",
-                "--config",
-                config,
-                "--services=history,matching",
-                env={**TRACING, "METRICS_PORT": "9091"},
-            ),
-            pair.start(box, "west", west, "--services=frontend,worker", env=TRACING),
-            pair.start(box, "east", east, env={**TRACING, "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf"}),
-        ]
-        pair.connect()
-        asyncio.run(call_standby())
+        datastore = box.stack.enter_context(postgres_server(box.folder, 5432)).create("west")
+        pair = monitored.configure(box, datastore, [["frontend", "worker"], ["history", "matching"]])
+        west, east = pair
+        east.configure({"global": {"metrics": {"statsd": {"hostPort": "127.0.0.1:8125", "prefix": "temporal"}}}})
+        asyncio.run(west.schema("setup"))
+        monitored.start(west, TRACING)
+        monitored.start(east, {**TRACING, "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf"})
+        monitored.replicate(pair)
+        asyncio.run(call_standby(east.address))
         wait_for("the trace of a start", partial(has_path, START, "east/frontend west/frontend west/history"))
         wait_for("the trace of a poll", partial(has_path, POLL, "east/frontend west/frontend west/matching west/history"))
-        for server in reversed(servers):
-            stop(server)
+        for host in [*east.hosts, *west.hosts]:
+            asyncio.run(host.stop())
         assert {span.get("temporalWorkflowID") for span in spans.values()} == {None, "traced", "malformed"}
         assert all(span["trace"] != UNSAMPLED for span in spans.values())
-        for protocol, name in {"grpc": "west", "http": "east"}.items():
+        for protocol, cluster in {"grpc": west, "http": east}.items():
             assert requests[protocol][0] in requests[protocol][1:], f"the first {protocol} request was not retried"
-            [warning] = [line for line in (LOGS / f"{name}.log").read_text().splitlines() if "cannot export" in line]
+            [warning] = [line for host in cluster.hosts for line in host.log.read_text().splitlines() if "cannot export" in line]
             assert "rejected 1 spans" in warning and "over quota" in warning, warning
 
         labels = "cluster.east.namespace.default.operation.StartWorkflowExecution.service_name.frontend"

@@ -14,7 +14,8 @@ from scenarios.frozen.sample import (
     payload,
     payloads,
 )
-from scenarios.frozen.server import Json, wait_until
+from scenarios.frozen.server import wait_until
+from scenarios.harness.cluster import Json
 
 ORDERS = {"namespace": "orders"}
 

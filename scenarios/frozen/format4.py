@@ -26,7 +26,8 @@ from scenarios.frozen.sample import (
     payload,
     payloads,
 )
-from scenarios.frozen.server import Cluster, Json, wait_until
+from scenarios.frozen.server import SampleCluster, wait_until
+from scenarios.harness.cluster import Json
 
 SETTINGS = {"nexusoperation.enableStandalone": True}
 
@@ -39,7 +40,7 @@ PARKING_SECONDS = 135
 COMPLETE = command("COMPLETE_WORKFLOW_EXECUTION")
 
 
-def listing(cluster: Cluster, words: str) -> Json:
+def listing(cluster: SampleCluster, words: str) -> Json:
     """Returns a step that expects the command's rows. Later releases may fill their empty fields."""
     rows = [
         {k: v for k, v in row.items() if v not in (None, "", [])} for row in cluster.command(words)

@@ -9,7 +9,8 @@ from functools import partial
 from scenarios.frozen.format4 import COMPLETE
 from scenarios.frozen.multi_cluster import register, wait_until_active
 from scenarios.frozen.sample import Sample, Workflow, event, payloads
-from scenarios.frozen.server import Json, wait_until
+from scenarios.frozen.server import wait_until
+from scenarios.harness.cluster import Json
 
 # A busy machine must not cause a takeover while the sample is written.
 SETTINGS = {"frontend.automaticFailoverTimeout": "10m"}

@@ -6,6 +6,7 @@ PostgreSQL.
 """
 
 import argparse
+import asyncio
 import json
 import socket
 import sys
@@ -17,9 +18,11 @@ from pathlib import Path
 
 from scenarios.frozen import format1, format2, format3, format4, format5, multi_cluster
 from scenarios.frozen.sample import DUE_SECONDS, Sample
-from scenarios.frozen.server import Cluster
-from scenarios.frozen.stores import Sqlite, Store, postgres_server
-from scenarios.frozen.witness import Witness
+from scenarios.frozen.server import ENVIRONMENT, SampleCluster
+from scenarios.frozen.stores import PostgresStore, Sqlite, Store
+from scenarios.harness.pair import Pair
+from scenarios.harness.postgres import postgres_server
+from scenarios.harness.witness import Witness
 
 SAMPLES = Path(__file__).resolve().parents[2] / "cluster/meridian/tests/samples/frozen"
 
@@ -118,11 +121,11 @@ def record_namespace(sample: Sample, namespace: str) -> None:
 
 def write_state(sample: Sample) -> None:
     """Runs the clusters until the databases hold every kind of state, and kills them."""
-    sample.west.start()
-    sample.east.start()
+    sample.west.start_and_connect()
+    sample.east.start_and_connect()
     run_parts(sample, REPLICATED)
     if sample.format >= 4:
-        sample.east.stop()
+        asyncio.run(sample.east.stop())
     else:
         sample.east.kill()
     deadline = time.monotonic() + DUE_SECONDS
@@ -174,21 +177,20 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         settings = SETTINGS | (format2.SETTINGS if format_level >= 2 else {})
         settings |= format4.SETTINGS if format_level >= 4 else {}
-        witness = Witness(binary, folder, port + 21)
+        witness = Witness(binary, folder, port + 21, "--no-tls --data witness.db", ENVIRONMENT)
         if format_level >= 5:
             settings |= format5.SETTINGS | {"system.witnessAddress": witness.address}
         sections = format4.SECTIONS if format_level >= 4 else {}
         archive = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="archive-", dir="/tmp"))
-        (folder / "settings.yaml").write_text(
-            json.dumps({k: [{"value": v}] for k, v in settings.items()})
-        )
         store: Store = Sqlite(folder)
         if kind == "postgres":
-            store = cleanup.enter_context(postgres_server(folder, port + 20))
-        west = Cluster("west", binary, folder, port, store, sections)
-        east = Cluster("east", binary, folder, port + 10, store, sections)
-        cleanup.callback(west.kill)
-        cleanup.callback(east.kill)
+            store = PostgresStore(cleanup.enter_context(postgres_server(folder, port + 20)))
+        west = SampleCluster("west", binary, folder, port, store)
+        east = SampleCluster("east", binary, folder, port + 10, store)
+        for cluster in cleanup.enter_context(Pair(west, east)):
+            cluster.configure(sections)
+            cluster.write_settings(settings)
+            asyncio.run(cluster.schema("setup"))
         cleanup.callback(witness.kill)
         sample = Sample(format_level, west, east, witness, store, archive)
         try:
@@ -204,7 +206,8 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
             raise
         files = {**store.dump("west"), **store.dump("east"), "steps.json": manifest(sample)}
         if format_level >= 5:
-            files |= witness.dump()
+            # The witness uses SQLite, whatever the clusters use.
+            files |= Sqlite(folder).dump("witness")
         for name, text in files.items():
             check_portable(name, text, folder)
         return files

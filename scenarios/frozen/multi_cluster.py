@@ -8,15 +8,18 @@
 | `clash` | global; east has a local namespace of that name, so its tasks become dead letters |
 """
 
+import asyncio
 import time
 from functools import partial
 
 from scenarios.frozen.format1 import STARTED, delete
 from scenarios.frozen.sample import NEVER, Sample, Workflow, event
-from scenarios.frozen.server import Cluster, Json, wait_until
+from scenarios.frozen.server import SampleCluster, wait_until
+from scenarios.harness.cluster import Json
+from scenarios.harness.pair import Pair
 
 
-def register(cluster: Cluster, name: str, active: str = "") -> None:
+def register(cluster: SampleCluster, name: str, active: str = "") -> None:
     """Registers a namespace, which is global if it has an active cluster."""
     request: Json = {
         "namespace": name,
@@ -34,7 +37,7 @@ def failover_request(namespace: str, to: str) -> Json:
     return {"namespace": namespace, "replicationConfig": {"activeClusterName": to}}
 
 
-def wait_until_active(cluster: Cluster, namespace: str, active: str) -> None:
+def wait_until_active(cluster: SampleCluster, namespace: str, active: str) -> None:
     """Waits until all services of the cluster see the namespace active in `active`."""
 
     def active_cluster() -> object:
@@ -56,8 +59,7 @@ def wait_until_replicated(workflow: Workflow) -> None:
 
 def connect(sample: Sample) -> None:
     """Connects the clusters and registers the namespaces."""
-    for cluster, peer in ((sample.west, sample.east), (sample.east, sample.west)):
-        cluster.command(f"cluster upsert --frontend-address {peer.address}")
+    asyncio.run(Pair(sample.west, sample.east).connect_clusters())
     register(sample.west, "local")
     for name, active in (("orders", "west"), ("remote", "east")):
         register(sample.west, name, active)
@@ -74,13 +76,13 @@ def conflicts(sample: Sample) -> None:
     diverged.signal("west")
     twice.start()
     west.kill()
-    east.start()
+    east.start_and_connect()
     east.call("UpdateNamespace", failover_request("orders", "east"))
     wait_until_active(east, "orders", "east")
     diverged.cluster = twice.cluster = east
     diverged.signal("east")
     twice.start()
-    west.start()
+    west.start_and_connect()
     wait_until("the reapplied signal", lambda: str(diverged.history(east)).count("signalName") == 2)
     wait_until_replicated(diverged)
     wait_until_replicated(twice)

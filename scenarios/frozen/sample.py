@@ -8,9 +8,10 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
-from scenarios.frozen.server import Cluster, Json
+from scenarios.frozen.server import SampleCluster
 from scenarios.frozen.stores import Store
-from scenarios.frozen.witness import Witness
+from scenarios.harness.cluster import Json
+from scenarios.harness.witness import Witness
 
 # Every duration is one of these two, so that a sample behaves the same on any later date.
 DUE_SECONDS = 40
@@ -54,8 +55,8 @@ class Sample:
     """The clusters that write a sample, and its steps by phase."""
 
     format: int
-    west: Cluster
-    east: Cluster
+    west: SampleCluster
+    east: SampleCluster
     # Runs from format 5.
     witness: Witness
     store: Store
@@ -72,7 +73,7 @@ class Sample:
     # Steps that succeed only if east takes over with those writes.
     after_takeover: list[Json] = field(default_factory=list)
 
-    def expect_unchanged(self, cluster: Cluster, method: str, request: Json, *keys: str) -> None:
+    def expect_unchanged(self, cluster: SampleCluster, method: str, request: Json, *keys: str) -> None:
         """Records that later releases must return these fields of the response unchanged."""
         response = cluster.call(method, request)
         kept = {key: response[key] for key in keys if key in response}
@@ -164,7 +165,7 @@ class Workflow:
         self.cluster.call("SignalWorkflowExecution", self.signal_request(name))
         return self
 
-    def history(self, cluster: Cluster) -> list[Json]:
+    def history(self, cluster: SampleCluster) -> list[Json]:
         """Returns the events of the current run."""
         return list(cluster.call("GetWorkflowExecutionHistory", self.selector)["history"]["events"])
 

@@ -1,13 +1,12 @@
 """The databases that a release writes, and their text dumps."""
 
-import os
 import re
 import sqlite3
-import subprocess
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Protocol
+
+from scenarios.harness.postgres import Postgres
 
 
 class Store(Protocol):
@@ -68,25 +67,14 @@ class Sqlite:
         return files
 
 
-class Postgres:
-    """Databases on a PostgreSQL server that `postgres_server` runs."""
+class PostgresStore:
+    """Databases on a PostgreSQL server."""
 
-    def __init__(self, programs: Path, port: int, pid: int) -> None:
-        self.programs = programs
-        self.port = port
-        self.pid = pid
+    def __init__(self, server: Postgres) -> None:
+        self.server = server
 
     def create(self, cluster: str) -> dict[str, Any]:
-        self._run("createdb", cluster)
-        return {
-            "pluginName": "postgres12",
-            "databaseName": cluster,
-            "connectAddr": f"127.0.0.1:{self.port}",
-            "user": "meridian",
-        }
-
-    def drop(self, cluster: str) -> None:
-        self._run("dropdb", "--force", cluster)
+        return self.server.create(cluster)
 
     def reject_visibility(self, cluster: str, prefix: str) -> None:
         self._add_trigger(cluster, "visibility", prefix, "RAISE check_violation")
@@ -95,7 +83,7 @@ class Postgres:
         self._add_trigger(cluster, "run", prefix, "PERFORM pg_sleep(3600)")
 
     def _add_trigger(self, cluster: str, table: str, prefix: str, statement: str) -> None:
-        self.execute(
+        self.server.execute(
             cluster,
             f"CREATE FUNCTION fault_{table}() RETURNS trigger LANGUAGE plpgsql"
             f" AS 'BEGIN {statement}; END';"
@@ -103,48 +91,14 @@ class Postgres:
             f" WHEN (new.workflow_id LIKE '{prefix}%') EXECUTE FUNCTION fault_{table}()",
         )
 
-    def execute(self, cluster: str, sql: str) -> None:
-        self._run("psql", "-c", f"SET client_min_messages = warning; {sql}", cluster)
-
-    def query(self, cluster: str, sql: str) -> str:
-        """Returns a line for each row, with `|` between the columns."""
-        return self._run("psql", "-qAt", "-c", sql, cluster).strip()
-
     def dump(self, cluster: str) -> dict[str, str]:
-        self.execute(
+        self.server.execute(
             cluster,
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
             f" WHERE datname = '{cluster}' AND pid <> pg_backend_pid();"
             " DROP FUNCTION IF EXISTS fault_run, fault_visibility CASCADE",
         )
-        text = self._run("pg_dump", "--inserts", "--no-owner", "--no-privileges", cluster)
+        text = self.server.run_client("pg_dump", "--inserts", "--no-owner", "--no-privileges", cluster)
         # Drops comments and psql's own commands, so that any client can load the dump.
         lines = [line for line in text.splitlines() if not re.match(r"--|\\|$", line)]
         return {f"{cluster}.sql": "\n".join(lines) + "\n"}
-
-    def _run(self, program: str, *arguments: str) -> str:
-        server = ["-h", "127.0.0.1", "-p", str(self.port), "-U", "meridian"]
-        return subprocess.check_output([self.programs / program, *server, *arguments], text=True)
-
-
-@contextmanager
-def postgres_server(folder: Path, port: int, options: str = "") -> Iterator[Postgres]:
-    """Runs the newest installed PostgreSQL server with its data in `folder`."""
-    versions = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda p: int(p.parent.name))
-    if not versions:
-        raise RuntimeError("PostgreSQL is not installed; run `apt-get install postgresql`")
-    folder.chmod(0o777)
-    # The server refuses to run as root.
-    user = "postgres" if os.geteuid() == 0 else None
-
-    def run(program: str, *arguments: str) -> None:
-        command = [str(versions[-1] / program), "-D", str(folder / "postgres"), *arguments]
-        subprocess.run(command, check=True, user=user, cwd="/", stdout=subprocess.DEVNULL)
-
-    run("initdb", "-A", "trust", "-U", "meridian", "--no-sync", "-E", "UTF8", "--no-locale")
-    run("pg_ctl", "start", "-o", f"-p {port} -k {folder} -c listen_addresses=127.0.0.1 {options}")
-    try:
-        pid = int((folder / "postgres/postmaster.pid").read_text().split()[0])
-        yield Postgres(versions[-1], port, pid)
-    finally:
-        run("pg_ctl", "stop", "-m", "immediate")

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from scenarios.compat import servers
-from scenarios.interop.clusters import HERE, Cluster
+from scenarios.interop.clusters import HERE, InteropCluster
 from google.protobuf import json_format
 from scenarios.compat.steps import NOTHING
 from temporalio.api.common.v1 import WorkflowExecution
@@ -74,12 +74,12 @@ async def description(client: Client, run: Run) -> dict:
     return _plain(described)
 
 
-async def states(cluster: Cluster, namespace: str, asked: list[Run]) -> list[dict]:
+async def states(cluster: InteropCluster, namespace: str, asked: list[Run]) -> list[dict]:
     """What operators are told of the stored state of runs."""
     return [_essence(json.loads(line)) for line in await in_go("describe", cluster, namespace, asked)]
 
 
-async def in_go(verb: str, cluster: Cluster, namespace: str, asked: list[Run]) -> list[str]:
+async def in_go(verb: str, cluster: InteropCluster, namespace: str, asked: list[Run]) -> list[str]:
     """What a client in Go prints about runs."""
     process = await asyncio.create_subprocess_exec(
         servers.temporal_server(), verb, cluster.address, namespace,

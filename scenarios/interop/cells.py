@@ -10,7 +10,8 @@ from scenarios.interop import agreement
 from scenarios.interop import errands
 from scenarios.python import workflows as basic
 from scenarios.interop.chores import Chore, Chores, Contested
-from scenarios.interop.clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
+from scenarios.harness.pair import Pair
+from scenarios.interop.clusters import HERE, InteropCluster, Pairing, accepted, has_moved, operated, typed, until
 from scenarios.interop.errands import Errands, Target
 from scenarios.interop.journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
 from scenarios.interop.operations import Shopping, add_endpoint
@@ -38,8 +39,8 @@ BETWEEN_MOVES, APART = 2, 3
 @dataclass
 class Cell:
     pairing: Pairing
-    first: Cluster
-    other: Cluster
+    first: InteropCluster
+    other: InteropCluster
     namespace: str
     differs: list[str] = field(default_factory=list)
     steps: list[dict] = field(default_factory=list)
@@ -78,16 +79,16 @@ async def play(pairing: Pairing, port: int, folder: Path) -> list[dict]:
     } for cell in cells]
 
 
-async def play_cells(cells: list[Cell], old: Cluster, new: Cluster) -> None:
+async def play_cells(cells: list[Cell], old: InteropCluster, new: InteropCluster) -> None:
     # A Temporal Server as most run it, before anybody thought of a second cluster.
-    await asyncio.to_thread(old.start, is_global=False)
-    await asyncio.to_thread(new.start, is_global=True)
+    await old.start_with(is_global=False)
+    await new.start_with(is_global=True)
     async with asyncio.timeout(2 * END_WITHIN), asyncio.TaskGroup() as both:
         for cell in cells:
             both.create_task(before(cell))
-    await asyncio.to_thread(old.stop)
-    await asyncio.to_thread(old.start, is_global=True)
-    await connect(old, new)
+    await old.stop()
+    await old.start_with(is_global=True)
+    await Pair(old, new).connect_clusters(retry=True)
     together = asyncio.Barrier(len(cells))
     async with asyncio.TaskGroup() as both:
         for cell in cells:
@@ -106,7 +107,7 @@ async def before(cell: Cell) -> None:
             namespace=cell.namespace, task_queue=LIMITED, conflict_token=(await rules(client)).conflict_token,
             insert_assignment_rule={"rule": {"target_build_id": "blue"}}), retry=True)
     if cell.pairing.has_standalone:
-        await until(lambda: cell.chore.start(client), "the search attribute to be known")
+        await until("the search attribute to be known", lambda: cell.chore.start(client))
     async with worker(client):
         for at in range(CLOSED_BEFORE):
             await client.execute_workflow(basic.Hello.run, "before", id=f"closed-{at}", task_queue=QUEUE)
@@ -121,11 +122,11 @@ async def before(cell: Cell) -> None:
         async def has_child() -> bool:
             return (await client.count_workflows("WorkflowType = 'Leg'")).count > 0
 
-        await until(has_child, "a journey to be under way", every=0.5)
+        await until("a journey to be under way", has_child, every=0.5)
     cell.say("has runs in one cluster")
 
 
-async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
+async def leave(cells: list[Cell], old: InteropCluster, new: InteropCluster) -> None:
     for cell in cells:
         await has_limit(cell, old, LIMIT)
         described = await typed(new, "namespace", "describe", "--namespace", cell.namespace)
@@ -161,7 +162,7 @@ async def rules(client: Client):
     return await client.workflow_service.get_worker_versioning_rules(request, metadata=HERE, retry=True)
 
 
-async def has_limit(cell: Cell, cluster: Cluster, rate: int) -> None:
+async def has_limit(cell: Cell, cluster: InteropCluster, rate: int) -> None:
     client = await cluster.client(cell.namespace)
 
     async def is_so() -> bool:
@@ -169,7 +170,7 @@ async def has_limit(cell: Cell, cluster: Cluster, rate: int) -> None:
             namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True), metadata=HERE)
         return queue.config.queue_rate_limit.rate_limit.requests_per_second == rate
 
-    await until(is_so, f"a task queue of {cell.namespace} to have the rate limit {rate} in {cluster.name}")
+    await until(f"a task queue of {cell.namespace} to have the rate limit {rate} in {cluster.name}", is_so)
 
 
 async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
@@ -202,7 +203,7 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
         cell.differs += [f"the callback of {id} came {times} times" for id, times in cell.target.called.items() if times > 1]
 
 
-async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
+async def planned(cell: Cell, to: InteropCluster, old: Client, new: Client) -> None:
     across = Errands(to.name, cell.target)
     away, shopping = cell.first if to is cell.other else cell.other, Shopping(f"shopper-{to.name}", QUEUE)
     await asyncio.gather(across.begin(old), shopping.begin(old, cell.namespace))
@@ -229,7 +230,7 @@ async def shop_abroad(cell: Cell, client: Client) -> None:
     await shopping.end(client, await cell.other.client(namespace), cell.other)
 
 
-async def forced(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
+async def forced(cell: Cell, to: InteropCluster, old: Client, new: Client) -> None:
     await move(cell, to, "forced")
     await has_moved(new, old)
     await go_on(cell.travellers, BETWEEN_MOVES)
@@ -264,7 +265,7 @@ async def split_brain(cell: Cell, clients: list[Client], together: asyncio.Barri
         return (await idle[0].query(basic.Basket.content)).count("apart") == 2
 
     await has_moved(*clients, END_WITHIN)
-    await until(has_both, "the signals of both sides", END_WITHIN, 1)
+    await until("the signals of both sides", has_both, seconds=END_WITHIN, every=1)
     await asyncio.gather(go_on(cell.travellers, 1), *(each.end() for each in contested))
 
 
@@ -310,7 +311,7 @@ async def send_before(cell: Cell, client: Client, other: Client) -> None:
             "Namespace": cell.namespace, "OverallRps": 100, "GetParentInfoRPS": 100, "ConcurrentActivityCount": 4,
             "EnableVerification": True, "TargetClusterName": cell.other.name, "VerifyIntervalInSeconds": 1, "Query": WITH_ACTIVITIES})
     else:
-        await until(lambda: complete(cell), "Temporal to have everything", END_WITHIN, 1)
+        await until("Temporal to have everything", lambda: complete(cell), seconds=END_WITHIN, every=1)
 
 
 async def sends_changes(client: Client, other: Client) -> None:
@@ -321,7 +322,7 @@ async def sends_changes(client: Client, other: Client) -> None:
         await herald.signal(basic.Basket.add, "anybody there?")
         return await other.get_workflow_handle(herald.id).describe(rpc_metadata=HERE)
 
-    await until(has_arrived, "the first change to go over", every=0.5)
+    await until("the first change to go over", has_arrived, every=0.5)
     await herald.signal(basic.Basket.finish)
 
 
@@ -331,7 +332,7 @@ async def complete(cell: Cell) -> bool:
     return any(held["namespace"] == cell.namespace for held in status["namespaces"])
 
 
-async def move(cell: Cell, to: Cluster, how: str) -> None:
+async def move(cell: Cell, to: InteropCluster, how: str) -> None:
     words = ["--namespace", cell.namespace, "--to", to.name]
     away = cell.first if to is cell.other else cell.other
     if how == "forced":
@@ -386,7 +387,7 @@ async def at_rest(cell: Cell, clients: list[Client]) -> None:
         states = [await agreement.states(cluster, cell.namespace, sorted(one)) for cluster in [cell.first, cell.other]]
         return states[0] == states[1]
 
-    await until(is_so, "both clusters to come to rest", END_WITHIN, 2)
+    await until("both clusters to come to rest", is_so, seconds=END_WITHIN, every=2)
 
 
 async def agree(cell: Cell, clients: list[Client]) -> None:
@@ -427,7 +428,7 @@ async def continued(client: Client) -> None:
     async def each_has() -> bool:
         return {id for id, _ in await agreement.runs(client, EARLIER_RUNS)} == set(TRAVELLERS)
 
-    await until(each_has, "earlier runs of all journeys", END_WITHIN, 1)
+    await until("earlier runs of all journeys", each_has, seconds=END_WITHIN, every=1)
 
 
 async def find(clients: list[Client]) -> None:

@@ -42,7 +42,7 @@ class Chore:
             task = await self.call(client, "poll_activity_task_queue", api.PollActivityTaskQueueRequest, task_queue={"name": self.id})
             return task.task_token and task
 
-        task = await until(polled, f"a task of {self.id}")
+        task = await until(f"a task of {self.id}", polled)
         if (task.activity_id, task.attempt, task.input.payloads[0].data) != (self.id, attempt, b'"dishes"'):
             raise RuntimeError(f"{self.id} has the task {task}")
         self.token = task.task_token
@@ -77,7 +77,7 @@ class Chore:
                 raise RuntimeError(f"{one} / {other}" if None in [one, other] else str({key: (one[key], other[key]) for key in one if one[key] != other[key]}))
             return (one and Status.Name(one["status"]).removeprefix("ACTIVITY_EXECUTION_STATUS_")) == status
 
-        await until(is_so, f"{self.id} to be {status} in both clusters")
+        await until(f"{self.id} to be {status} in both clusters", is_so)
 
 
 class Chores:
@@ -128,7 +128,7 @@ class Chores:
                     api.CountActivityExecutionsRequest(namespace=client.namespace, query=query), metadata=HERE)
                 return counted.count == list(self.ENDS.values()).count("COMPLETED")
 
-            await until(lists_them, "the lists of activities")
+            await until("the lists of activities", lists_them)
 
 
 class Contested:
@@ -144,7 +144,7 @@ class Contested:
 
     async def part(self) -> None:
         await self.chore.complete(self.loser, "lost")
-        await until(self.goes_on, "the winner to take a heartbeat")
+        await until("the winner to take a heartbeat", self.goes_on)
 
     async def goes_on(self) -> bool:
         return not await self.chore.beat(self.winner, "apart")

@@ -10,9 +10,13 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 from scenarios.compat import servers
+from scenarios.harness import wait
+from scenarios.harness.cluster import HTTP_OFFSET, ONE_PROCESS, Cluster, Layout
+from scenarios.harness.pair import Pair
 from scenarios.interop.link import Link
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode, TLSConfig
@@ -84,8 +88,10 @@ class Pairing:
     @contextlib.asynccontextmanager
     async def clusters(self, port: int, folder: Path):
         """The two, on 20 ports, yet to be started."""
-        both = [Cluster(self, at, port + 10 * at, folder / str(self)) for at in range(2)]
+        both = Pair(*(InteropCluster(self, at, port + 10 * at, folder / str(self)) for at in range(2)))
         listeners = [await cluster.link.listen() for cluster in both]
+        for cluster in both:
+            cluster.peer_address = cluster.link.address
         try:
             yield both
         finally:
@@ -99,53 +105,49 @@ class Refused(Exception):
     """A command that ended with another exit code than 0."""
 
 
-class Cluster:
+class InteropCluster(Cluster):
     """One of the two, and its configuration file: both read the same keys."""
 
-    def __init__(self, pairing: Pairing, at: int, port: int, folder: Path) -> None:
+    timeout = 60
+
+    def __init__(self, pairing: Pairing, at: int, port: int, folder: Path, layout: Layout = ONE_PROCESS) -> None:
         name, shards, self.release = NAMES[at], pairing.shards[at], pairing.servers[at]
         self.is_temporal = self.release != MERIDIAN
         self.link = Link(port)
-        self.name, self.port, self.folder = name, port, folder / name
-        self.address = f"127.0.0.1:{port}"
-        self.folder.mkdir(parents=True)
-        self.log = self.folder / "log"
-        self.server: subprocess.Popen | None = None
-        self.command: list[str] = []
-        services = ["frontend", "history", "matching", "worker"]
-        rpc = {
-            service: {"grpcPort": port + 2 * n, "membershipPort": port + 2 * n + 1, "bindOnIP": "127.0.0.1"}
-            for n, service in enumerate(services)
-        }
-        rpc["frontend"]["httpPort"] = port + 8
-        self.http_url, self.http_tls = f"http://127.0.0.1:{port + 8}", None
-        self.settings = self.folder / "settings.yaml"
-        self.settings.write_text(json.dumps({key: [{"value": value}] for key, value in pairing.settings().items()}))
-        store = {"pluginName": "sqlite", "databaseName": str(self.folder / "store.db")}
+        (folder / name).mkdir(parents=True)
+        http_address = f"127.0.0.1:{port + HTTP_OFFSET}"
+        self.http_url, self.http_tls = f"http://{http_address}", None
+        store = {"pluginName": "sqlite", "databaseName": str(folder / name / "store.db")}
         if self.is_temporal:
             store |= {"connectAddr": "localhost", "connectProtocol": "tcp", "maxConns": 1, "maxIdleConns": 1}
             store["connectAttributes"] = {"cache": "private", "setup": "true", "journal_mode": "wal", "synchronous": "0"}
-        self.configuration: dict = {
-            "log": {"level": "warn"},
-            "persistence": {
-                "numHistoryShards": shards, "defaultStore": "main", "visibilityStore": "main",
-                "datastores": {"main": {"sql": store}},
-            },
+        binary = Path(servers.temporal_server(self.release) if self.is_temporal else servers.meridian())
+        # No two hosts run the same service, so they can share one range of ports.
+        super().__init__(name, binary, folder / name, port, datastore=store, shards=shards, layout=layout, port_step=0)
+        self.write_settings(pairing.settings())
+        self.configure({
+            "log": {"level": "warn", "format": None},
+            "persistence": {"visibilityStore": "default"},
             "global": {"membership": {"maxJoinDuration": "30s", "broadcastAddress": "127.0.0.1"}},
-            "services": {service: {"rpc": values} for service, values in rpc.items()},
+            "services": {"frontend": {"rpc": {"httpPort": port + HTTP_OFFSET}}},
             "clusterMetadata": {
-                "failoverVersionIncrement": 10, "masterClusterName": name, "currentClusterName": name,
-                "clusterInformation": {
-                    name: {"enabled": True, "initialFailoverVersion": at + 1, "rpcAddress": self.address, "httpAddress": f"127.0.0.1:{port + 8}"},
-                },
+                "failoverVersionIncrement": 10, "masterClusterName": name,
+                "clusterInformation": {name: {"initialFailoverVersion": at + 1, "httpAddress": http_address}},
             },
+            "dcRedirectionPolicy": None,
             "publicClient": {"hostPort": self.address},
-            "dynamicConfigClient": {"filepath": str(self.settings), "pollInterval": "10s"},
-        }
+            "dynamicConfigClient": {"pollInterval": "10s"},
+        })
         # How clients get in. Without the variable the Go SDK takes a second without a processor for a deadlock.
         self.tls, self.environment = False, os.environ | {"TEMPORAL_DEBUG": "true"}
         if pairing.tls:
             self.secure(folder / "certs")
+        self.cli_environment = self.environment
+
+    @property
+    def cli_binary(self) -> Path:
+        """This tree's CLI also operates Temporal Server and earlier releases."""
+        return Path(servers.meridian())
 
     def secure(self, certs: Path) -> None:
         """Mutual TLS on the frontend's port, for the other cluster and for clients."""
@@ -155,8 +157,8 @@ class Cluster:
         own = {"certFile": str(certs / f"{self.name}.pem"), "keyFile": str(certs / f"{self.name}.key")}
         trust = {"rootCaFiles": [str(authority)]}
         mutual = {"server": own | {"clientCaFiles": [str(authority)], "requireClientAuth": True}, "client": trust}
-        self.configuration["global"]["tls"] = {
-            "frontend": mutual, "remoteClusters": {"127.0.0.1": mutual}, "systemWorker": own | {"client": trust}}
+        self.configure({"global": {"tls": {
+            "frontend": mutual, "remoteClusters": {"127.0.0.1": mutual}, "systemWorker": own | {"client": trust}}}})
         self.tls = TLSConfig(
             server_root_ca_cert=authority.read_bytes(), client_cert=certificate.read_bytes(), client_private_key=key.read_bytes())
         self.http_url, self.http_tls = self.http_url.replace("http", "https"), ssl.create_default_context(cafile=authority)
@@ -165,30 +167,21 @@ class Cluster:
             "TEMPORAL_TLS_SERVER_CA_CERT_PATH": authority, "TEMPORAL_TLS_CLIENT_CERT_PATH": certificate,
             "TEMPORAL_TLS_CLIENT_KEY_PATH": key}
 
-    def start(self, *, is_global: bool, printed: str = "", binary: Path | None = None) -> None:
+    async def start_with(self, *, is_global: bool, printed: str = "", binary: Path | None = None) -> None:
         """Starts it. Only with global namespaces it can replicate. The sections of `printed`, which is YAML, replace its own."""
-        self.configuration["clusterMetadata"]["enableGlobalNamespace"] = is_global
-        self.configuration["dcRedirectionPolicy"] = {"policy": "all-apis-forwarding" if is_global else "noop"}
+        self.configure({
+            "clusterMetadata": {"enableGlobalNamespace": is_global},
+            "dcRedirectionPolicy": {"policy": "all-apis-forwarding" if is_global else "noop"},
+        })
         replaced = re.findall(r"(?m)^(\w+):", printed)
-        own = [f"{key}: {json.dumps(value)}\n" for key, value in self.configuration.items() if key not in replaced]
-        file = self.folder / "configuration.yaml"
-        file.write_text("".join([*own, printed]))
-        program = [servers.temporal_server(self.release)] if self.is_temporal else [str(binary or servers.meridian()), "server"]
-        self.command = [*program, "--config", str(file)]
-        self.start_as_configured()
+        own = [f"{key}: {json.dumps(value)}\n" for key, value in json.loads(self.config.read_text()).items() if key not in replaced]
+        self.config.write_text("".join([*own, printed]))
+        await self.start(binary)
 
-    def start_as_configured(self) -> None:
-        self.server = servers.started(self.command, self.log, self.port)
-
-    def kill(self) -> None:
-        if self.server is not None:
-            self.server.kill()
-        self.stop()
-
-    def stop(self) -> None:
-        if self.server is not None:
-            servers.stop(self.server)
-            self.server = None
+    async def stop(self) -> None:
+        """Accepts any exit code, and kills a Temporal Server that keeps waiting for its peer."""
+        for host in self.hosts:
+            await asyncio.to_thread(servers.stop, host.process)
 
     async def client(self, namespace: str) -> Client:
         """A client of a namespace that this cluster knows."""
@@ -197,23 +190,10 @@ class Cluster:
             await client.count_workflows()
             return client
 
-        return await until(connected, f"{self.name} to serve {namespace}")
+        return await until(f"{self.name} to serve {namespace}", connected)
 
 
-async def until(attempt, what: str, seconds: float = 60, every: float = 0.2):
-    """Tries until the answer is true, and returns it."""
-    end = time.monotonic() + seconds
-    while True:
-        why = "not yet"
-        try:
-            answer = await attempt()
-            if answer:
-                return answer
-        except (RPCError, RuntimeError, Refused) as error:
-            why = str(error)
-        if time.monotonic() > end:
-            raise TimeoutError(f"waited {seconds:.0f} s for {what}: {why}")
-        await asyncio.sleep(every)
+until = partial(wait.until, seconds=60, retry_on=(RPCError, RuntimeError, Refused))
 
 
 async def is_active(client: Client) -> bool:
@@ -232,10 +212,10 @@ async def has_moved(to: Client, away: Client, seconds: float = 60) -> None:
     async def both_know() -> bool:
         return await is_active(to) and not await is_active(away)
 
-    await until(both_know, "both clusters to act on the move", seconds, 0.5)
+    await until("both clusters to act on the move", both_know, seconds=seconds, every=0.5)
 
 
-async def typed(at: Cluster, *words: str) -> dict:
+async def typed(at: InteropCluster, *words: str) -> dict:
     """What an operator types, `meridian WORDS --address …`, and its answer."""
     command = [servers.meridian(), *words, "--address", at.address, "--output", "json"]
     process = await asyncio.create_subprocess_exec(
@@ -247,23 +227,17 @@ async def typed(at: Cluster, *words: str) -> dict:
     return json.loads(answer) if answer.strip() else {}
 
 
-async def accepted(at: Cluster, *words: str) -> dict:
+async def accepted(at: InteropCluster, *words: str) -> dict:
     """Types it again while it is refused: what was changed before takes a moment until it counts everywhere."""
     async def again():
         return [await typed(at, *words)]
 
-    return (await until(again, f"meridian {' '.join(words)}", 120))[0]
+    return (await until(f"meridian {' '.join(words)}", again, seconds=120))[0]
 
 
-async def operated(at: Cluster, kind: str, parameters: dict, seconds: float = 240) -> None:
+async def operated(at: InteropCluster, kind: str, parameters: dict, seconds: float = 240) -> None:
     """Runs one of the workflows that Temporal Server has for its operators."""
     client = await Client.connect(at.address, namespace="temporal-system", tls=at.tls)
     await client.execute_workflow(
         kind, parameters, id=f"{kind}-{parameters['Namespace']}-{time.time_ns()}", task_queue="default-worker-tq",
         execution_timeout=timedelta(seconds=seconds))
-
-
-async def connect(one: Cluster, other: Cluster) -> None:
-    """Makes each known to the other."""
-    await accepted(one, "cluster", "upsert", "--frontend-address", other.link.address)
-    await accepted(other, "cluster", "upsert", "--frontend-address", one.link.address)

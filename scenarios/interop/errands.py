@@ -43,7 +43,7 @@ async def add_stage(client: Client) -> None:
             namespace=client.namespace, search_attributes={STAGE.name: IndexedValueType.INDEXED_VALUE_TYPE_INT}))
         return not (await client.count_workflows(f"{STAGE.name} > 0")).count
 
-    await until(counts, "the search attribute", every=0.5)
+    await until("the search attribute", counts, every=0.5)
 
 
 async def take(client: Client, id: str) -> bytes:
@@ -58,7 +58,7 @@ async def take(client: Client, id: str) -> bytes:
             await client.get_async_activity_handle(workflow_id=id, run_id=None, activity_id="1").fail(RuntimeError("nobody got it"))
         return task.task_token
 
-    return await until(token, f"the activity of {id}", 120)
+    return await until(f"the activity of {id}", token, seconds=120)
 
 
 async def complete(client: Client, id: str, token: bytes) -> None:
@@ -102,10 +102,10 @@ class Errands:
             counts = [await each.count_workflows(f"WorkflowId = '{self.deleted}'", rpc_metadata=HERE) for each in [client, other]]
             return all(each.count == times for each in counts)
 
-        await until(lambda: is_listed(1), "both clusters to list what is to be deleted", every=0.5)
+        await until("both clusters to list what is to be deleted", lambda: is_listed(1), every=0.5)
         request = api.DeleteWorkflowExecutionRequest(namespace=client.namespace, workflow_execution={"workflow_id": self.deleted})
         await client.workflow_service.delete_workflow_execution(request, retry=True)
-        await until(lambda: is_listed(0), "the deletion to reach both clusters", 120, 0.5)
+        await until("the deletion to reach both clusters", lambda: is_listed(0), seconds=120, every=0.5)
 
     async def signal(self, client: Client) -> None:
         await client.workflow_service.signal_workflow_execution(api.SignalWorkflowExecutionRequest(
@@ -121,5 +121,5 @@ class Errands:
             states = [callback.state for callback in (await handle.describe()).raw_description.callbacks]
             return states == [CallbackState.CALLBACK_STATE_SUCCEEDED]
 
-        await until(is_told, f"the callback of {id}")
+        await until(f"the callback of {id}", is_told)
         return content

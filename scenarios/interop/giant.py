@@ -1,12 +1,11 @@
 """A workflow at the limits: 50,000 events, nearly 50 MB, 10,000 pending activities. Its cluster is killed while it is being sent."""
 
-import asyncio
 import hashlib
 import time
 from datetime import timedelta
 
 from scenarios.interop.agreement import HERE
-from scenarios.interop.clusters import NAMES, Cluster, accepted, typed, until
+from scenarios.interop.clusters import NAMES, InteropCluster, accepted, typed, until
 from temporalio.api import workflowservice
 from temporalio.api.enums.v1 import CommandType
 from temporalio.client import Client
@@ -46,7 +45,7 @@ async def history(client: Client) -> list[bytes]:
     return [hashlib.sha256(event.SerializeToString(deterministic=True)).digest() async for event in events]
 
 
-async def interrupted(active: Cluster, standby: Cluster) -> dict:
+async def interrupted(active: InteropCluster, standby: InteropCluster) -> dict:
     """In the namespace NAME, which has one cluster so far. The standby shows a beginning of the history, gets the rest, and goes on."""
     client = await active.client(NAME)
     await grow(client)
@@ -54,11 +53,11 @@ async def interrupted(active: Cluster, standby: Cluster) -> dict:
     await accepted(active, "namespace", "update", "--namespace", NAME, "--clusters", ",".join(NAMES))
     other = await standby.client(NAME)
     await typed(active, "replication", "repair", "--namespace", NAME, "--query", f"WorkflowId = '{NAME}'")
-    await until(lambda: other.get_workflow_handle(NAME).describe(rpc_metadata=HERE), "its first events", 60, 0.01)
+    await until("its first events", lambda: other.get_workflow_handle(NAME).describe(rpc_metadata=HERE), seconds=60, every=0.01)
     active.kill()
     part = await history(other)
     assert part == whole[:len(part)], "the standby shows something else than a beginning"
-    await asyncio.to_thread(active.start, is_global=True)
+    await active.start_with(is_global=True)
     began = time.monotonic()
     await accepted(active, "namespace", "switchover", "--namespace", NAME, "--to", standby.name)
     seconds = time.monotonic() - began

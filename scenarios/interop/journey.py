@@ -22,7 +22,7 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from scenarios.compat import servers
 from scenarios.python import workflows as basic
-from scenarios.interop.clusters import Cluster, until
+from scenarios.interop.clusters import InteropCluster, until
 from scenarios.interop.operations import Shop, Shopper
 
 QUEUE, GO_QUEUE = "journeys", "journeys-go"
@@ -125,7 +125,7 @@ def worker(client: Client, cached_runs: int = 1000) -> Worker:
 class Workers(contextlib.AsyncExitStack):
     """That one, and one of the Go SDK."""
 
-    def __init__(self, cluster: Cluster, client: Client) -> None:
+    def __init__(self, cluster: InteropCluster, client: Client) -> None:
         super().__init__()
         self.cluster, self.client, self.in_python = cluster, client, contextlib.AsyncExitStack()
 
@@ -198,7 +198,7 @@ class Traveller:
         async def has_written() -> bool:
             return all(self.acknowledged_by[client] >= before[client] + writes for client in self.clients)
 
-        await until(has_written, f"writes to {self.name}", END_WITHIN)
+        await until(f"writes to {self.name}", has_written, seconds=END_WITHIN)
 
     async def finish(self) -> list[str]:
         """Tells it to finish once it has all writes, of which a side that lost may still owe some; what it was given."""
@@ -208,7 +208,7 @@ class Traveller:
 
         # `lost` tells which ones never came.
         with contextlib.suppress(TimeoutError):
-            await until(has_all, "all writes", END_WITHIN / 2, 1)
+            await until("all writes", has_all, seconds=END_WITHIN / 2, every=1)
         await self.handle().signal(Journey.finish)
         given = await asyncio.wait_for(self.handle().result(), END_WITHIN)
         if len(set(given)) < len(given):

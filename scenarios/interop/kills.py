@@ -6,7 +6,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from scenarios.interop.clusters import Cluster, Refused
+from scenarios.interop.clusters import InteropCluster, Refused
 from scenarios.interop.guide import Guide
 
 UNREACHABLE = 4
@@ -22,15 +22,19 @@ class Killer:
         if not await asyncio.to_thread(self._run, lambda line: step in line):
             raise RuntimeError(f"{self.command} never reported '{step}'")
 
-    async def kill_cluster_at(self, cluster: Cluster, step: str, last: str | None = None) -> None:
+    async def kill_cluster_at(self, cluster: InteropCluster, step: str, last: str | None = None) -> None:
         """Kills the cluster at `step`, and the command at `last`. Without `last`, the command must report the outage."""
+        was_killed = False
+
         def on_step(line: str) -> bool:
+            nonlocal was_killed
             if step in line:
                 cluster.kill()
+                was_killed = True
             return last is not None and last in line
 
         await asyncio.wait_for(asyncio.to_thread(self._run, on_step, UNREACHABLE if last is None else None), 90)
-        if cluster.server is not None:
+        if not was_killed:
             raise RuntimeError(f"{self.command} never reported '{step}'")
 
     async def kill_at_each_step(self, phases: list[str], last: str | None = None) -> None:

@@ -13,17 +13,19 @@ from scenarios.python.program import run_and_exit
 
 servers.in_environment()
 
+from scenarios.harness.pair import Pair
 from scenarios.interop import giant
 from scenarios.interop.agreement import HERE
-from scenarios.interop.clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, connect, typed, until
+from scenarios.interop.clusters import MERIDIAN, NAMES, InteropCluster, Pairing, accepted, typed, until
 from temporalio.client import Client
 
 
-class Pair:
+class MeasuredPair(Pair):
     """Two connected clusters; the first one gets the load."""
 
-    def __init__(self, active: Cluster, standby: Cluster, rate: float, share: float) -> None:
-        self.active, self.standby, self.rate, self.share = active, standby, rate, share
+    def __init__(self, active: InteropCluster, standby: InteropCluster, rate: float, share: float) -> None:
+        super().__init__(active, standby)
+        self.rate, self.share = rate, share
         self.links = [active.link, standby.link]
 
     async def namespace(self, name: str, clusters: list[str] = NAMES) -> str:
@@ -42,14 +44,14 @@ class Pair:
 
     def cpu(self) -> list[float]:
         """Seconds that each has used."""
-        stats = [Path(f"/proc/{each.server.pid}/stat").read_text().split() for each in [self.active, self.standby]]
+        stats = [Path(f"/proc/{each.pid}/stat").read_text().split() for each in [self.active, self.standby]]
         return [(int(stat[13]) + int(stat[14])) / os.sysconf("SC_CLK_TCK") for stat in stats]
 
     def memory_mb(self) -> list[float]:
-        pages = [Path(f"/proc/{each.server.pid}/statm").read_text().split()[1] for each in [self.active, self.standby]]
+        pages = [Path(f"/proc/{each.pid}/statm").read_text().split()[1] for each in [self.active, self.standby]]
         return [int(count) * os.sysconf("SC_PAGE_SIZE") / 1e6 for count in pages]
 
-    async def completed(self, cluster: Cluster, namespace: str) -> int:
+    async def completed(self, cluster: InteropCluster, namespace: str) -> int:
         client = await Client.connect(cluster.address, namespace=namespace)
         return (await client.count_workflows("ExecutionStatus = 'Completed'", rpc_metadata=HERE)).count
 
@@ -77,7 +79,7 @@ class Pair:
     async def beside_load(self, namespace: str, runs: int, calm: list[float], arguments) -> dict:
         """An arrival of so many runs, and what it does to the load of another namespace. It is over when that has arrived, too."""
         async def first_run() -> float:
-            await until(lambda: self.completed(self.standby, namespace), "the first run", 120, 0.1)
+            await until("the first run", lambda: self.completed(self.standby, namespace), seconds=120, every=0.1)
             return time.monotonic()
 
         began, first, busy = time.monotonic(), asyncio.create_task(first_run()), []
@@ -95,7 +97,7 @@ def p99(section: dict, step: str) -> float | None:
     return next((each["p99_ms"] for each in section["steps"] if step in each["step"].lower()), None)
 
 
-async def rest(pair: Pair, arguments):
+async def rest(pair: MeasuredPair, arguments):
     await asyncio.sleep(5)
     before = pair.cpu()
     await asyncio.sleep(arguments.seconds)
@@ -103,7 +105,7 @@ async def rest(pair: Pair, arguments):
         yield {"side": side, "% of a core": 100 * (pair.cpu()[at] - before[at]) / arguments.seconds, "MB": pair.memory_mb()[at]}
 
 
-async def cost(pair: Pair, arguments):
+async def cost(pair: MeasuredPair, arguments):
     cpu, sent = pair.cpu(), sum(link.bytes for link in pair.links)
     await pair.load(await pair.namespace("cost"), arguments.seconds)
     runs = await pair.arrival("cost")
@@ -111,7 +113,7 @@ async def cost(pair: Pair, arguments):
     yield {"bytes a workflow": (sum(link.bytes for link in pair.links) - sent) / runs, "CPU ms, active": active, "standby": standby}
 
 
-async def lag(pair: Pair, arguments):
+async def lag(pair: MeasuredPair, arguments):
     """At half of what the pair carries, to the standby, on this machine."""
     await pair.namespace("peak")
     began = time.monotonic()
@@ -125,7 +127,7 @@ async def lag(pair: Pair, arguments):
         yield {"delay ms": delay, "workflows a second": load["per_second"], "lag p99 ms": p99(probed, "lag")}
 
 
-async def catch_up(pair: Pair, arguments):
+async def catch_up(pair: MeasuredPair, arguments):
     await pair.namespace("cut")
     calm = await pair.calm(arguments.seconds)
     for link in pair.links:
@@ -137,7 +139,7 @@ async def catch_up(pair: Pair, arguments):
     yield await pair.beside_load("cut", runs, calm, arguments)
 
 
-async def backfill(pair: Pair, arguments):
+async def backfill(pair: MeasuredPair, arguments):
     # A Temporal Server does not do it by itself.
     if not pair.active.is_temporal:
         await pair.bench(await pair.namespace("late", NAMES[:1]), 3600, "--workflows", str(arguments.runs))
@@ -148,7 +150,7 @@ async def backfill(pair: Pair, arguments):
         yield await pair.beside_load("late", runs, calm, arguments)
 
 
-async def giant_history(pair: Pair, _):
+async def giant_history(pair: MeasuredPair, _):
     if not pair.active.is_temporal:
         await pair.namespace(giant.NAME, NAMES[:1])
         yield await giant.interrupted(pair.active, pair.standby)
@@ -160,9 +162,9 @@ MEASURES = {"rest": rest, "cost": cost, "lag": lag, "catch-up": catch_up, "backf
 async def measure(server: str, arguments, folder: Path) -> None:
     async with Pairing((server, server), (arguments.shards, arguments.shards)).clusters(arguments.port, folder) as clusters:
         for cluster in clusters:
-            await asyncio.to_thread(cluster.start, is_global=True)
-        await connect(*clusters)
-        pair = Pair(*clusters, arguments.rate if server == MERIDIAN else arguments.temporal_rate, arguments.share)
+            await cluster.start_with(is_global=True)
+        await clusters.connect_clusters(retry=True)
+        pair = MeasuredPair(*clusters, arguments.rate if server == MERIDIAN else arguments.temporal_rate, arguments.share)
         await pair.namespace("load")
         for name in arguments.measures.split(","):
             async for found in MEASURES[name](pair, arguments):

@@ -18,7 +18,7 @@ from scenarios.interop import errands
 from scenarios.interop import pinned
 from scenarios.interop import timetable
 from scenarios.python import workflows as basic
-from scenarios.interop.clusters import MERIDIAN, SETTINGS, Cluster, Pairing, accepted, has_moved
+from scenarios.interop.clusters import MERIDIAN, SETTINGS, InteropCluster, Pairing, accepted, has_moved
 from scenarios.interop.guide import Guide
 from scenarios.interop.journey import QUEUE, TRAVELLERS, Traveller, Workers, go_on, worker
 from scenarios.interop.kills import UNREACHABLE, Killer
@@ -51,7 +51,7 @@ def with_clock_skew(command: str, seconds: int) -> str:
 class Migration:
     """A team that has a Temporal cluster without replication, and follows the guide. The numbers are its sections."""
 
-    def __init__(self, guide: Guide, old: Cluster, new: Cluster) -> None:
+    def __init__(self, guide: Guide, old: InteropCluster, new: InteropCluster) -> None:
         self.guide, self.old, self.new = guide, old, new
         self.travellers: list[Traveller] = []
         self.timetable = timetable.Timetable()
@@ -61,7 +61,7 @@ class Migration:
 
     async def play(self) -> None:
         old = await self.before()
-        await asyncio.to_thread(self.new.start, is_global=False, printed=self.guide.configuration(1, r"^\w+:"))
+        await self.new.start_with(is_global=False, printed=self.guide.configuration(1, r"^\w+:"))
         await self.inspect()
         enough = asyncio.Event()
         async with Workers(self.old, old) as old_workers:
@@ -94,7 +94,7 @@ class Migration:
 
     async def before(self) -> Client:
         """A namespace with closed runs, an activity that a worker has, and journeys."""
-        await asyncio.to_thread(self.old.start, is_global=False)
+        await self.old.start_with(is_global=False)
         await accepted(self.old, "namespace", "register", "--namespace", NAMESPACE)
         client = await self.old.client(NAMESPACE)
         await errands.add_stage(client)
@@ -117,8 +117,8 @@ class Migration:
         """Restarts Temporal with the settings that the dry run prints. It is one process, so this is its only break."""
         [dry_run] = self.guide.take(self.guide.commands, 2, "--dry-run")
         settings = textwrap.dedent("".join(re.findall(r"(?m)^    .*\n", await self.guide.shell(dry_run, exit_code=1))))
-        await asyncio.to_thread(self.old.stop)
-        await asyncio.to_thread(self.old.start, is_global=False, printed=settings)
+        await self.old.stop()
+        await self.old.start_with(is_global=False, printed=settings)
         await self.old.client(NAMESPACE)
         await self.guide.shell(dry_run)
         if len(await accepted(self.old, "cluster", "list")) != 1:
@@ -148,14 +148,14 @@ class Migration:
         if "UNCHANGED" not in await self.guide.shell(self.back):
             raise RuntimeError("--back reported a move of a namespace that never left")
 
-    async def lose_target(self, command: str, target: Cluster, source: Client, last: str) -> None:
+    async def lose_target(self, command: str, target: InteropCluster, source: Client, last: str) -> None:
         """The target dies during a handover. The command resumes the schedules, or its repetition does if it is killed at `last`."""
         for killed_at in [None, last]:
             await Killer(self.guide, f"{command} --timeout 15s").kill_cluster_at(target, "deleted schedule", killed_at)
             if killed_at is not None:
                 await self.guide.shell(self.replicate, exit_code=UNREACHABLE)
             await self.timetable.check(source)
-            await asyncio.to_thread(target.start_as_configured)
+            await target.start()
             await self.has_moved(source, await target.client(NAMESPACE))
 
     async def there_and_back(self, old: Client, new: Client) -> None:

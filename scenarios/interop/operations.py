@@ -10,7 +10,7 @@ import uuid
 import nexusrpc
 import nexusrpc.handler as handler
 from scenarios.python import workflows as basic
-from scenarios.interop.clusters import HERE, Cluster, until
+from scenarios.interop.clusters import HERE, InteropCluster, until
 from temporalio import nexus, workflow
 from temporalio.api.enums.v1 import PendingNexusOperationState
 from temporalio.api.operatorservice.v1 import CreateNexusEndpointRequest
@@ -87,7 +87,7 @@ async def add_endpoint(client: Client, queue: str) -> None:
             raise
 
 
-async def post(to: Cluster, path: str, headers: dict[str, str], content: str, status: int) -> None:
+async def post(to: InteropCluster, path: str, headers: dict[str, str], content: str, status: int) -> None:
     """Calls a cluster's HTTP port until it answers with this status."""
     def call() -> bool:
         request = urllib.request.Request(
@@ -99,7 +99,7 @@ async def post(to: Cluster, path: str, headers: dict[str, str], content: str, st
             with contextlib.closing(error):
                 raise RuntimeError(f"{error.code} {error.read().decode()}") from None
 
-    await until(lambda: asyncio.to_thread(call), f"{to.name} to take {path}", every=0.5)
+    await until(f"{to.name} to take {path}", lambda: asyncio.to_thread(call), every=0.5)
 
 
 class Shopping:
@@ -124,9 +124,9 @@ class Shopping:
             started = [each for each in pending if each.state == PendingNexusOperationState.PENDING_NEXUS_OPERATION_STATE_STARTED]
             return (len(pending), len(started)) == (4, 3) and all(each.attempt >= attempts for each in pending)
 
-        await until(is_so, f"the operations of {self.id}")
+        await until(f"the operations of {self.id}", is_so)
 
-    async def end(self, client: Client, shop: Client, standby: Cluster) -> None:
+    async def end(self, client: Client, shop: Client, standby: InteropCluster) -> None:
         """Ends each operation in its own way. What comes over HTTP goes to the cluster where the caller is not active."""
         SERVED.add(self.name)
         await client.get_workflow_handle(self.id).signal(Shopper.drop)
@@ -137,7 +137,7 @@ class Shopping:
         if results != [True, [], "served", "by hand"]:
             raise RuntimeError(f"the operations of {self.id} end with {results}")
 
-    async def call_standby(self, namespace: str, standby: Cluster) -> None:
+    async def call_standby(self, namespace: str, standby: InteropCluster) -> None:
         """Starts and cancels an operation without a workflow."""
         path, name = f"/namespaces/{namespace}/task-queues/{self.queue}/nexus-services/shop/by_hand", f"{self.name}-direct"
         await post(standby, path, {}, name, 201)

@@ -95,7 +95,7 @@ class Timetable:
                     raise RuntimeError(f"schedule {name} has no completed run for {missing}")
             return True
 
-        await until(has_fired, "every scheduled time", every=1)
+        await until("every scheduled time", has_fired, every=1)
         if await runs(client, "paused"):
             raise RuntimeError("the paused schedule fired")
 
@@ -110,7 +110,7 @@ class Timetable:
                 raise RuntimeError(f"{fired} of {ACTIONS} actions were taken, and {remaining} remain")
             return True
 
-        await until(adds_up, "the remaining actions", 20)
+        await until("the remaining actions", adds_up, seconds=20)
         for name in [*PERIODS, "paused"]:
             print(f"schedule {name}: {len(await runs(client, name))} times fired, once each")
             await client.get_schedule_handle(name).delete()
@@ -121,7 +121,7 @@ class Busy:
 
     async def create(self, client: Client) -> None:
         await client.create_schedule("busy", Schedule(ScheduleActionStartWorkflow(basic.Basket.run, id="busy", task_queue=QUEUE), _every(2)))
-        await until(lambda: runs(client, "busy"), "the busy schedule to fire")
+        await until("the busy schedule to fire", lambda: runs(client, "busy"))
 
     async def release(self, client: Client) -> None:
         [first] = await runs(client, "busy")
@@ -132,7 +132,8 @@ class Busy:
             listed = sorted(await runs(client, "busy"), key=_second)
             return listed if len(listed) > 1 and listed[0].close_time else []
 
-        first, second = await until(both, "the busy schedule to fire again")
+        first, second = await until("the busy schedule to fire again", both)
+        assert first.close_time is not None
         if _second(second) < first.close_time.timestamp():
             raise RuntimeError(f"{second.id} was due while {first.id} was running")
         await client.get_schedule_handle("busy").delete()

@@ -27,7 +27,14 @@ from temporalio.common import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 
-from scenarios.interop.clusters import HERE, MERIDIAN, Cluster, Pairing, accepted, until
+from scenarios.interop.clusters import (
+    HERE,
+    MERIDIAN,
+    InteropCluster,
+    Pairing,
+    accepted,
+    until,
+)
 from scenarios.interop.guide import Guide
 from scenarios.interop.kills import Killer
 
@@ -38,20 +45,20 @@ SCHEDULE = "lost-schedule"
 NOT_CHECKED = "missing from Temporal's visibility store"
 
 
-def query(cluster: Cluster, statement: str) -> list[tuple[str, ...]]:
+def query(cluster: InteropCluster, statement: str) -> list[tuple[str, ...]]:
     with contextlib.closing(sqlite3.connect(cluster.folder / "store.db", timeout=30)) as database, database:
         return database.execute(statement).fetchall()
 
 
-def export(cluster: Cluster, file: Path) -> None:
+def export(cluster: InteropCluster, file: Path) -> None:
     [statement] = re.findall(r"SQLite \| `(.*?)`", PAGE.read_text())
     file.write_text("".join("|".join(row) + "\n" for row in query(cluster, statement)))
 
 
-async def populate(old: Cluster, namespace: str) -> None:
+async def populate(old: InteropCluster, namespace: str) -> None:
     await accepted(old, "namespace", "register", "--namespace", namespace)
     client = await old.client(namespace)
-    await until(lambda: client.start_workflow("W", id="listed", task_queue="q"), "the first start")
+    await until("the first start", lambda: client.start_workflow("W", id="listed", task_queue="q"))
     for workflow_id in UNLISTED:
         await client.start_workflow("W", id=workflow_id, task_queue="q")
     await client.get_workflow_handle("lost-closed").terminate()
@@ -59,14 +66,14 @@ async def populate(old: Cluster, namespace: str) -> None:
     await client.start_workflow("W", id="in-a-division", task_queue="q", search_attributes=TypedSearchAttributes([division]))
     action = ScheduleActionStartWorkflow("W", id="scheduled", task_queue="q")
     schedule = await client.create_schedule(SCHEDULE, Schedule(action, ScheduleSpec(), state=ScheduleState(paused=True)))
-    await until(schedule.describe, "the schedule to start", 120)
+    await until("the schedule to start", schedule.describe, seconds=120)
 
     async def is_listed() -> bool:
         counted = await client.count_workflows("WorkflowId IN ('listed', 'in-a-division') AND "
                                                "(TemporalNamespaceDivision IS NULL OR TemporalNamespaceDivision = 'billing')")
         return counted.count == len(LISTED)
 
-    await until(is_listed, "the other workflows to be listed")
+    await until("the other workflows to be listed", is_listed)
 
 
 async def missing(client: Client) -> list[str]:
@@ -81,7 +88,7 @@ async def missing(client: Client) -> list[str]:
     return absent
 
 
-async def check_before_handover(guide: Guide, old: Cluster, new: Cluster, file: Path) -> None:
+async def check_before_handover(guide: Guide, old: InteropCluster, new: InteropCluster, file: Path) -> None:
     [copy], [hand_over] = (guide.take(guide.commands, section, "migrate") for section in [2, 3])
     plain = copy.replace(f" --inventory {file}", "")
     export(old, file)
@@ -103,7 +110,7 @@ async def check_before_handover(guide: Guide, old: Cluster, new: Cluster, file: 
     assert (await client.get_schedule_handle(SCHEDULE).describe()).schedule.state.paused
 
 
-async def check_after_handover(guide: Guide, old: Cluster, new: Cluster, file: Path) -> None:
+async def check_after_handover(guide: Guide, old: InteropCluster, new: InteropCluster, file: Path) -> None:
     copy = guide.take(guide.commands, 2, "migrate")[0].replace("-n orders", "-n moved")
     assert NOT_CHECKED in await guide.shell(copy.replace(f"--inventory {file}", "--handover"))
     client = await new.client("moved")
@@ -120,7 +127,7 @@ async def migrate(release: str, port: int, folder: Path) -> None:
         (folder / "meridian").symlink_to(Path(servers.meridian()).resolve())
         file = folder / "runs.txt"
         guide = Guide(PAGE, {"old:7233": old.address, "new:7233": new.address, "runs.txt": str(file)}, folder)
-        await asyncio.gather(*(asyncio.to_thread(cluster.start, is_global=True) for cluster in [old, new]))
+        await asyncio.gather(*(cluster.start_with(is_global=True) for cluster in [old, new]))
         # Unlike a deletion, the trigger does not race with Temporal's later writes of these rows.
         query(old, "CREATE TRIGGER lose BEFORE INSERT ON executions_visibility WHEN NEW.workflow_id LIKE '%lost%' "
                    "BEGIN SELECT RAISE(IGNORE); END")

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from scenarios.manual import processes
 from scenarios.manual.page import Page
-from scenarios.manual.pair import Cluster, Pair
+from scenarios.manual.pair import GeneratedPair, Site
 from scenarios.manual.processes import TIMEOUT, require, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -24,7 +24,7 @@ ROOT = Path(__file__).resolve().parents[2]
 NO_RESYNC = {"worker.resyncRunsPerSecond": 0}
 
 
-def tutorial(page: Page, west: Cluster, east: Cluster) -> None:
+def tutorial(page: Page, west: Site, east: Site) -> None:
     page.run("Start two clusters")
     east.require_active("west")
     page.run("Run a workflow")
@@ -44,7 +44,7 @@ def tutorial(page: Page, west: Cluster, east: Cluster) -> None:
     processes.require_free([west.port, east.port])
 
 
-def switchover(page: Page, pair: Pair) -> None:
+def switchover(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up(automatic=True)
     pair.worker(east)
@@ -68,7 +68,7 @@ def switchover(page: Page, pair: Pair) -> None:
     require(moved == [1, 1, 1], f"the evacuation, the plan and its undo moved {moved} namespaces")
 
 
-def forced_failover(page: Page, pair: Pair) -> None:
+def forced_failover(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up()
     west.start_order("replicated")
@@ -109,7 +109,7 @@ def forced_failover(page: Page, pair: Pair) -> None:
     east.wait_until_completed("afterwards")
 
 
-def rejoin(page: Page, pair: Pair) -> None:
+def rejoin(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up()
     west.start_order("diverged")
@@ -142,7 +142,7 @@ def rejoin(page: Page, pair: Pair) -> None:
     west.wait_until_completed("diverged", "only-in-west")
 
 
-def replication_lag(page: Page, pair: Pair) -> None:
+def replication_lag(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up(NO_RESYNC)
     pair.kill(east)
@@ -162,7 +162,7 @@ def replication_lag(page: Page, pair: Pair) -> None:
     require(all(map(east.has_order, orders)), "east is missing workflows")
 
 
-def standby_down(page: Page, pair: Pair) -> None:
+def standby_down(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up()
     west.cli("namespace", "update", "--durability", "sync")
@@ -180,7 +180,7 @@ def standby_down(page: Page, pair: Pair) -> None:
     require(east.has_order("alone") and east.has_order("confirmed"), "east is missing acknowledged workflows")
 
 
-def after_automatic_failover(page: Page, pair: Pair) -> None:
+def after_automatic_failover(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up(automatic=True)
     west.start_order("before")
@@ -217,12 +217,12 @@ def swap_run_state(database: Path, run_id: str, state: bytes) -> bytes:
     return bytes(previous)
 
 
-def queued_workflows(cluster: Cluster) -> set[str]:
+def queued_workflows(cluster: Site) -> set[str]:
     return {entry["workflow_id"] for entry in cluster.cli("dlq", "read", "--source-cluster", "west")}
 
 
 @contextlib.contextmanager
-def damaged_run(pair: Pair, order: str) -> Iterator[None]:
+def damaged_run(pair: GeneratedPair, order: str) -> Iterator[None]:
     """Makes a run unreadable in east, so that its next signal becomes a dead letter. Fixes the run on exit."""
     database = pair.east.folder / "meridian.db"
     run_id = pair.west.start_order(order)
@@ -236,7 +236,7 @@ def damaged_run(pair: Pair, order: str) -> Iterator[None]:
     swap_run_state(database, run_id, intact)
 
 
-def dead_letters(page: Page, pair: Pair) -> None:
+def dead_letters(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up(NO_RESYNC)
     with damaged_run(pair, "order-1"):
@@ -258,7 +258,7 @@ def dead_letters(page: Page, pair: Pair) -> None:
     east.wait_until_completed("order-1", "order-2")
 
 
-def back_up(pair: Pair, name: str) -> None:
+def back_up(pair: GeneratedPair, name: str) -> None:
     for cluster in (pair.west, pair.east):
         pair.run("meridian", "backup", "--config", "meridian.yaml", "--to", name, folder=cluster.folder)
 
@@ -271,7 +271,7 @@ def copy_database(source: Path, target: Path) -> None:
         shutil.copy(file, target)
 
 
-def restored_database(page: Page, pair: Pair) -> None:
+def restored_database(page: Page, pair: GeneratedPair) -> None:
     west, east = pair.west, pair.east
     pair.up(NO_RESYNC)
     west.start_order("before-backup")
@@ -313,7 +313,7 @@ def restored_database(page: Page, pair: Pair) -> None:
     west.wait_until_completed("before-backup")
 
 
-def start_outcome(cluster: Cluster, order: str, namespace: str) -> str:
+def start_outcome(cluster: Site, order: str, namespace: str) -> str:
     """Starts a workflow. Returns ADMITTED, or the cause of the rejection."""
     status, response = cluster.try_start(order, namespace)
     if status == HTTPStatus.OK:
@@ -323,7 +323,7 @@ def start_outcome(cluster: Cluster, order: str, namespace: str) -> str:
 
 
 @contextlib.contextmanager
-def flood(cluster: Cluster, namespace: str, clients: int) -> Iterator[list[str]]:
+def flood(cluster: Site, namespace: str, clients: int) -> Iterator[list[str]]:
     """Starts workflows from concurrent clients. Yields the growing list of outcomes."""
     outcomes: list[str] = []
     numbers, done = itertools.count(), threading.Event()
@@ -348,7 +348,7 @@ def flood(cluster: Cluster, namespace: str, clients: int) -> Iterator[list[str]]
                 future.result()
 
 
-def overload(page: Page, pair: Pair) -> None:
+def overload(page: Page, pair: GeneratedPair) -> None:
     west = pair.west
     # Twelve concurrent starts: fewer than the flood needs, but more than the page's rate needs if a commit takes 1 s.
     pair.up({"system.maxInFlightRequests": 24})
@@ -371,10 +371,10 @@ def overload(page: Page, pair: Pair) -> None:
 
 
 # These pages start their own servers, on the default ports.
-STANDALONE: dict[str, Callable[[Page, Cluster, Cluster], None]] = {
+STANDALONE: dict[str, Callable[[Page, Site, Site], None]] = {
     "docs/tutorial.md": tutorial,
 }
-RUNBOOKS: dict[str, Callable[[Page, Pair], None]] = {
+RUNBOOKS: dict[str, Callable[[Page, GeneratedPair], None]] = {
     "docs/runbooks/restored-database.md": restored_database,
     "docs/runbooks/dead-letters.md": dead_letters,
     "docs/runbooks/rejoin.md": rejoin,

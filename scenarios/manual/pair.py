@@ -1,4 +1,4 @@
-"""Real clusters: their CLI, their HTTP API and their processes."""
+"""The clusters of a page. They start as a reader's do, from `meridian up` or the generated start.sh."""
 
 import json
 import shutil
@@ -19,7 +19,7 @@ HTTP_OFFSET = 10
 
 
 @dataclass
-class Cluster:
+class Site:
     name: str
     ip: str
     port: int
@@ -67,7 +67,7 @@ class Cluster:
         [found] = [n["completeness"] for n in self.cli("replication", "status")["namespaces"]]
         require(found["checked_runs"] >= runs, f"{self.name} compared {found['checked_runs']} runs, not {runs}")
 
-    def set_link(self, peer: "Cluster", *flags: str) -> None:
+    def set_link(self, peer: "Site", *flags: str) -> None:
         self.cli("cluster", "upsert", "--frontend-address", peer.address, *flags)
 
     def http(self, path: str, body: object = None) -> tuple[int, Any]:
@@ -115,7 +115,7 @@ class Cluster:
         wait_for(f"{', '.join(orders)} completed", lambda: all(map(self.is_completed, orders)))
 
 
-class Pair:
+class GeneratedPair:
     """A pair from `meridian pair init`, and the workers that run the tutorial's workflow.
 
     Each process has a loopback address in `subnet`. `folder` is west's, so a page's shell is on west's host.
@@ -125,8 +125,8 @@ class Pair:
         self.folder = folder
         self.directory = folder / "pair"
         self.env = {**env, "TEMPORAL_CONFIG_FILE": f"{self.directory}/temporal.toml", "TEMPORAL_PROFILE": "west"}
-        self.west = Cluster("west", f"{subnet}.1", PORT, folder, self.env)
-        self.east = Cluster("east", f"{subnet}.2", PORT, folder / "east", self.env)
+        self.west = Site("west", f"{subnet}.1", PORT, folder, self.env)
+        self.east = Site("east", f"{subnet}.2", PORT, folder / "east", self.env)
         self._witness = f"{subnet}.3"
         self._started: list[subprocess.Popen[bytes]] = []
         self._servers: dict[str, subprocess.Popen[bytes]] = {}
@@ -147,12 +147,12 @@ class Pair:
             self._serve(cluster)
         self.run("meridian", "pair", "apply")
 
-    def kill(self, cluster: Cluster) -> None:
+    def kill(self, cluster: Site) -> None:
         server = self._servers.pop(cluster.name)
         server.kill()
         server.wait()
 
-    def restart(self, cluster: Cluster) -> None:
+    def restart(self, cluster: Site) -> None:
         server = self._serve(cluster)
 
         def serves() -> bool:
@@ -162,7 +162,7 @@ class Pair:
 
         wait_for(f"{cluster.name} serves", serves)
 
-    def worker(self, cluster: Cluster) -> None:
+    def worker(self, cluster: Site) -> None:
         self._start(["python", "secured.py", cluster.address, "work"], "workers.log")
 
     def run(self, *command: str, folder: Path | None = None) -> None:
@@ -175,7 +175,7 @@ class Pair:
         for process in self._started:
             processes.stop(process)
 
-    def _install(self, cluster: Cluster, settings: Mapping[str, object]) -> None:
+    def _install(self, cluster: Site, settings: Mapping[str, object]) -> None:
         """Changes only the listen addresses, because the sites share a machine."""
         files = self.directory / cluster.name
         internal = "".join(f"  {service}: {{ rpc: {{ bindOnIP: 0.0.0.0 }} }}\n" for service in ("history", "matching", "worker"))
@@ -185,7 +185,7 @@ class Pair:
             lines.writelines(f"{key}:\n  - value: {json.dumps(value)}\n" for key, value in settings.items())
         shutil.copytree(files, cluster.folder, dirs_exist_ok=True)
 
-    def _serve(self, cluster: Cluster) -> subprocess.Popen[bytes]:
+    def _serve(self, cluster: Site) -> subprocess.Popen[bytes]:
         self._servers[cluster.name] = self._start([str(cluster.folder / "start.sh")], "servers.log")
         return self._servers[cluster.name]
 

@@ -5,9 +5,11 @@ import os
 import signal
 import socket
 import subprocess
-import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
+
+from scenarios.harness.wait import block_until
 
 # Seconds that one code block or one condition may take on a busy machine.
 TIMEOUT = 90
@@ -25,11 +27,7 @@ def require(condition: object, message: str) -> None:
         raise Failure(message)
 
 
-def wait_for(description: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        require(time.monotonic() < deadline, f"timed out after {TIMEOUT} s waiting until {description}")
-        time.sleep(POLL_INTERVAL)
+wait_for = partial(block_until, seconds=TIMEOUT, every=POLL_INTERVAL)
 
 
 def is_listening(port: int) -> bool:

@@ -21,7 +21,7 @@ from types import FrameType
 from scenarios.manual import processes
 from scenarios.manual.cases import ROOT, RUNBOOKS, STANDALONE
 from scenarios.manual.page import Page, blocks
-from scenarios.manual.pair import PORT, Cluster, Pair
+from scenarios.manual.pair import PORT, GeneratedPair, Site
 from scenarios.manual.processes import Failure
 
 # In `meridian up`.
@@ -60,10 +60,10 @@ def execute(name: str, folder: Path, env: dict[str, str], network: int) -> None:
         if name in STANDALONE:
             processes.require_free([PORT, EAST_PORT])
             page = open_page(env)
-            STANDALONE[name](page, Cluster("west", "127.0.0.1", PORT, folder, env), Cluster("east", "127.0.0.1", EAST_PORT, folder, env))
+            STANDALONE[name](page, Site("west", "127.0.0.1", PORT, folder, env), Site("east", "127.0.0.1", EAST_PORT, folder, env))
         else:
             # A server that this run did not start has no certificate from the pair's CA, so no command reaches it.
-            pair = Pair(folder, env, f"127.{network}.{list(RUNBOOKS).index(name)}")
+            pair = GeneratedPair(folder, env, f"127.{network}.{list(RUNBOOKS).index(name)}")
             stack.callback(pair.close)
             shutil.copy(Path(__file__).with_name("secured.py"), folder)
             for block in blocks(ROOT / "docs/tutorial.md"):

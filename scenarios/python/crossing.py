@@ -10,9 +10,9 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections import Counter
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 from temporalio import workflow
@@ -22,6 +22,7 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+from scenarios.harness import wait
 from scenarios.python.program import run_and_exit
 
 api = workflowservice.v1
@@ -70,14 +71,7 @@ class Target:
             await request.read()
 
 
-async def until(what: str, holds) -> None:
-    end = time.monotonic() + 60
-    while True:
-        with contextlib.suppress(RPCError):
-            if await holds():
-                return
-        assert time.monotonic() < end, f"waited in vain until {what}"
-        await asyncio.sleep(0.05)
+until = partial(wait.until, seconds=60, every=0.05, retry_on=(RPCError,))
 
 
 class Crossing:

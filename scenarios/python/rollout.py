@@ -28,7 +28,7 @@ from scenarios.python.versioned import (
     build_of,
     finish,
     start,
-    until,
+    until_found,
     worker,
 )
 
@@ -49,7 +49,7 @@ async def reaches(controller: Controller, build: str, status: str) -> None:
         info = (await controller.describe_version(build)).worker_deployment_version_info
         return WorkerDeploymentVersionStatus.Name(info.status).endswith("_" + status)
 
-    await until(has_status, f"version {build} to be {status}")
+    await until_found(f"version {build} to be {status}", has_status)
 
 
 async def first_version(west: Client) -> None:
@@ -113,7 +113,7 @@ async def start_fleet(client: Client) -> None:
         versions = [await service.describe_worker_deployment_version(request, retry=True) for request in requests]
         return sum(len(version.version_task_queues) for version in versions) == len(polls)
 
-    await until(registered, "the fleet's task queues")
+    await until_found("the fleet's task queues", registered)
     for poll in polls:
         poll.cancel()
 
@@ -134,9 +134,9 @@ async def run(binary: str, port: int) -> None:
         for client, build in [(west, "v1"), (west, "v2"), (east, "v2")]:
             await workers.enter_async_context(worker(client, build))
         await first_version(west)
-        await until(lambda: preflight_reports("no worker on the target: shop:v1 (1)"), "the preflight's warning")
+        await until_found("the preflight's warning", lambda: preflight_reports("no worker on the target: shop:v1 (1)"))
         await workers.enter_async_context(worker(east, "v1"))
-        await until(lambda: preflight_reports("every version in use has a worker"), "the preflight to pass")
+        await until_found("the preflight to pass", lambda: preflight_reports("every version in use has a worker"))
         await roll_out(west, east, move)
     # The deployment is full, so a new version replaces the drained one.
     await Controller(west).create("v3")

@@ -6,6 +6,7 @@ import time
 import traceback
 import uuid
 from datetime import datetime, timedelta, timezone
+from functools import partial
 
 from temporalio.api.enums.v1 import EventType
 from temporalio.api.namespace.v1 import NamespaceConfig
@@ -48,6 +49,7 @@ from temporalio.exceptions import (
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.worker import Worker
 
+from scenarios.harness import wait
 from scenarios.python.program import run_and_exit
 from scenarios.python import workflows as w
 
@@ -64,15 +66,7 @@ def new_id(what: str) -> str:
     return f"{what}-{uuid.uuid4().hex[:8]}"
 
 
-async def until(condition, seconds: float = 15.0, what: str = "condition"):
-    """Waits until the condition's value is true, and returns it."""
-    end = time.monotonic() + seconds
-    while True:
-        value = await condition()
-        if value:
-            return value
-        assert time.monotonic() < end, f"{what} did not come true in {seconds} s"
-        await asyncio.sleep(0.05)
+until = partial(wait.until, seconds=15, every=0.05)
 
 
 async def failure_of(coroutine, kind=WorkflowFailureError):
@@ -137,7 +131,7 @@ async def activity_is_completed_by_id(client: Client):
         described = await handle.describe()
         return described.raw_description.pending_activities
 
-    await until(pending, what="a pending activity")
+    await until("a pending activity", pending)
     run_id = (await handle.describe()).run_id
 
     async def complete():
@@ -148,7 +142,7 @@ async def activity_is_completed_by_id(client: Client):
         except RPCError:
             return False
 
-    await until(complete, what="completion by id")
+    await until("completion by id", complete)
     assert await handle.result() == "by hand"
 
 
@@ -252,7 +246,7 @@ async def parent_close_policies(client: Client):
         async def reached():
             return (await child.describe()).status == status
 
-        await until(reached, what=f"child {how}")
+        await until(f"child {how}", reached)
         if how == "abandon":
             await child.terminate()
 
@@ -291,7 +285,7 @@ async def cron(client: Client):
         described = await client.get_workflow_handle(handle.id).describe()
         return described.run_id != handle.first_execution_run_id
 
-    await until(third_run, what="a later cron run")
+    await until("a later cron run", third_run)
     await client.get_workflow_handle(handle.id).terminate()
 
 
@@ -307,7 +301,7 @@ async def schedules(client: Client):
         info = (await handle.describe()).info
         return info if info.num_actions >= count and not info.running_actions else None
 
-    info = await until(lambda: recent(2), what="two actions")
+    info = await until("two actions", lambda: recent(2))
     started = client.get_workflow_handle(info.recent_actions[0].action.workflow_id)
     assert await started.result() == "Hello, schedule"
 
@@ -321,7 +315,7 @@ async def schedules(client: Client):
     await handle.backfill(
         ScheduleBackfill(begin, begin + timedelta(seconds=4), overlap=ScheduleOverlapPolicy.ALLOW_ALL)
     )
-    await until(lambda: recent(before + 6), what="what was asked for while paused")
+    await until("what was asked for while paused", lambda: recent(before + 6))
 
     def hourly(given: ScheduleUpdateInput) -> ScheduleUpdate:
         schedule = given.description.schedule
@@ -337,7 +331,7 @@ async def schedules(client: Client):
     async def is_listed():
         return handle.id in [entry.id async for entry in await client.list_schedules()]
 
-    await until(is_listed, what="the schedule in the list")
+    await until("the schedule in the list", is_listed)
     await handle.delete()
     assert (await failure_of(handle.describe(), RPCError)).status == RPCStatusCode.NOT_FOUND
 
@@ -442,7 +436,7 @@ async def list_and_count(client: Client):
     async def all_listed():
         return len([x async for x in client.list_workflows(query)]) == 3
 
-    await until(all_listed, what="three rows")
+    await until("three rows", all_listed)
     assert (await client.count_workflows(query)).count == 3
     by_type = f'WorkflowType = "Hello" AND WorkflowId IN ("{name}-0", "{name}-2")'
     assert len([x async for x in client.list_workflows(by_type)]) == 2
@@ -522,7 +516,7 @@ async def across_a_failover(active: Client, standby: Client):
         async def some_steps():
             return await relay.query(w.Relay.progress) >= 3
 
-        await until(some_steps, what="steps before the failover")
+        await until("steps before the failover", some_steps)
         described = await active.workflow_service.describe_namespace(
             DescribeNamespaceRequest(namespace=active.namespace)
         )
@@ -543,12 +537,12 @@ async def across_a_failover(active: Client, standby: Client):
             except RPCError:
                 return 0
 
-        before = await until(query_there, seconds=30, what="an answer after the failover")
+        before = await until("an answer after the failover", query_there, seconds=30)
 
         async def goes_on():
             return await query_there() > before + 3
 
-        await until(goes_on, seconds=30, what="steps after the failover")
+        await until("steps after the failover", goes_on, seconds=30)
         await there.signal(w.Relay.finish)
         steps = await there.result()
         assert steps > before
@@ -559,7 +553,7 @@ async def across_a_failover(active: Client, standby: Client):
             pairs = [(e.event_id, e.event_type, e.version) for e in here.events]
             return pairs == [(e.event_id, e.event_type, e.version) for e in far.events] and pairs
 
-        events = await until(same_history, seconds=30, what="equal histories")
+        events = await until("equal histories", same_history, seconds=30)
         assert len({version for _, _, version in events}) == 2, "two failover versions in one history"
 
 

@@ -1,7 +1,5 @@
 """Versioned workers whose workflows report the build that runs them, and the calls that manage their deployment."""
 
-import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from typing import Any
@@ -16,6 +14,8 @@ from temporalio.common import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker, WorkerDeploymentConfig
+
+from scenarios.harness.wait import until
 
 DEPLOYMENT, QUEUE = "shop", "versioned"
 NOT_FORWARDED = {"xdc-redirection": "false"}
@@ -81,18 +81,18 @@ async def finish(client: Client, workflow_id: str) -> str:
     return await handle.result()
 
 
-async def until(condition: Callable[[], Awaitable[bool]], what: str) -> None:
+async def until_found(what: str, condition: Callable[[], Awaitable[bool]]) -> None:
     """Waits for a condition on something that may not exist yet."""
-    end = time.monotonic() + 60
-    while time.monotonic() < end:
+
+    async def holds() -> bool:
         try:
-            if await condition():
-                return
+            return await condition()
         except RPCError as error:
             if error.status != RPCStatusCode.NOT_FOUND:
                 raise
-        await asyncio.sleep(0.2)
-    raise TimeoutError(f"waited for {what}")
+            return False
+
+    await until(what, holds, seconds=60)
 
 
 class Controller:
@@ -117,7 +117,7 @@ class Controller:
         async def has_polled() -> bool:
             return len((await self.describe_version(build)).version_task_queues) == 2
 
-        await until(has_polled, f"the workers of version {build}")
+        await until_found(f"the workers of version {build}", has_polled)
 
     async def claim(self) -> None:
         await self.service.set_worker_deployment_manager(api.SetWorkerDeploymentManagerRequest(

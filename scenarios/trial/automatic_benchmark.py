@@ -22,8 +22,9 @@ from temporalio.api.replication.v1 import ClusterReplicationConfig
 from temporalio.api.workflowservice.v1 import RegisterNamespaceRequest
 from temporalio.client import Client
 
+from scenarios.harness.process import command
+from scenarios.harness.wait import until
 from scenarios.python.program import run_and_exit
-from scenarios.upgrade.servers import command, until
 
 DATA = {"meridian.durability": "sync", "meridian.automaticFailover": "on"}
 LIMIT_SECONDS = 600

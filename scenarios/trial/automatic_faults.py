@@ -6,8 +6,10 @@ import subprocess
 from datetime import datetime
 from typing import Any
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.process import succeed
+from scenarios.harness.wait import until
 from scenarios.trial.faults import Destroy, Fault, Freeze, Kill
-from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
 SLOW_WITNESS_ONE_WAY_SECONDS = 0.3
 # Any deadlock with the server's transactions must end theirs.

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 
 from temporalio.client import Client
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.wait import until
 from scenarios.trial.automatic_faults import Automatic
 from scenarios.trial.deployment import Deployment
 from scenarios.trial.rounds import Outcome
 from scenarios.trial.synchronous_round import SynchronousRound
 from scenarios.trial.waiting_workflows import WaitingWorkflows
 from scenarios.trial.waits import LONG_HEARTBEAT_TIMEOUT_SECONDS, Release, list_waits
-from scenarios.upgrade.servers import NAMESPACE, until
 
 # Some faults take effect shortly after `inject` has returned.
 RELEASE_DELAY_SECONDS = 2

@@ -13,7 +13,6 @@ import tempfile
 import time
 import uuid
 from collections.abc import Awaitable
-from contextlib import ExitStack
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -24,8 +23,10 @@ from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 
+from scenarios.harness.cluster import Cluster
+from scenarios.harness.pair import Pair
+from scenarios.harness.wait import until
 from scenarios.python.program import run_and_exit
-from scenarios.upgrade.servers import SERVICES, Host, command, until
 
 BUDGET_MIB = 256
 QUEUE = TaskQueue(name="work")
@@ -35,28 +36,16 @@ PROBE_INTERVAL_SECONDS = 0.05
 STEADY_SECONDS = 15
 
 
-class Cluster:
+class BacklogCluster(Cluster):
     """One process on SQLite, with the namespaces `batch` and `shop`."""
 
-    def __init__(self, binary: Path, folder: Path, name: str, port: int) -> None:
-        self.binary = binary
-        self.host = Host(folder, name, port, {"pluginName": "sqlite", "databaseName": str(folder / f"{name}.db")}, SERVICES)
-        config = json.loads(self.host.config.read_text())
-        self.host.config.write_text(json.dumps(config | {"global": {"memoryBudgetMiB": BUDGET_MIB}}))
-
-    async def start(self) -> None:
-        await self.host.start(self.binary)
-        self.service = (await Client.connect(self.host.address)).workflow_service
-
-    async def cli(self, words: str) -> None:
-        async def succeeds() -> bool:
-            return (await command(self.binary, *words.split(), "--address", self.host.address)).returncode == 0
-
-        await until(f"`meridian {words}` succeeds", succeeds)
+    async def start(self, binary: Path | None = None) -> None:
+        self.configure({"global": {"memoryBudgetMiB": BUDGET_MIB}})
+        await super().start(binary)
+        self.service = (await Client.connect(self.address)).workflow_service
 
     def peak_mib(self) -> int:
-        assert self.host.process is not None
-        [kib] = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.host.process.pid}/status").read_text())
+        [kib] = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.pid}/status").read_text())
         return int(kib) // 1024
 
     async def first_task(self, namespace: str) -> bytes:
@@ -127,7 +116,7 @@ class Cluster:
         return {name: round(value, 1) for name, value in figures.items()}
 
 
-async def load(west: Cluster, workflows: int, activities: int) -> None:
+async def load(west: BacklogCluster, workflows: int, activities: int) -> None:
     numbers = iter(range(workflows))
 
     async def loader() -> None:
@@ -137,13 +126,13 @@ async def load(west: Cluster, workflows: int, activities: int) -> None:
     await asyncio.gather(west.wait_for_backlog(workflows * activities), *(loader() for _ in range(LOADERS)))
 
 
-async def work_slowly(cluster: Cluster) -> None:
+async def work_slowly(cluster: BacklogCluster) -> None:
     for _ in range(STEADY_SECONDS):
         await cluster.take_activity()
         await asyncio.sleep(1)
 
 
-async def place_of_urgent_task(cluster: Cluster) -> int:
+async def place_of_urgent_task(cluster: BacklogCluster) -> int:
     """Returns 1 if an activity of the highest priority is dispatched next."""
     before = await cluster.backlog()
     await cluster.schedule(1, HIGH_PRIORITY)
@@ -154,30 +143,29 @@ async def place_of_urgent_task(cluster: Cluster) -> int:
     return place
 
 
-async def measure(west: Cluster, east: Cluster, workflows: int, activities: int) -> dict[str, dict[str, Any]]:
+async def measure(pair: Pair[BacklogCluster], workflows: int, activities: int) -> dict[str, dict[str, Any]]:
+    west, east = pair
     report: dict[str, dict[str, Any]] = {}
 
-    async def phase(name: str, active: Cluster, work: Awaitable[object]) -> None:
+    async def phase(name: str, active: BacklogCluster, work: Awaitable[object]) -> None:
         print(name, file=sys.stderr)
         report[name] = await active.probe_during(work)
         report[name] |= {"west_peak_mib": west.peak_mib(), "east_peak_mib": east.peak_mib()}
         report[name]["urgent_task_place"] = await place_of_urgent_task(active)
         print(f"  {report[name]}", file=sys.stderr)
 
-    await asyncio.gather(west.start(), east.start())
-    for cluster, peer in ((west, east), (east, west)):
-        await cluster.cli(f"cluster upsert --frontend-address {peer.host.address}")
+    await pair.start()
+    await pair.connect_clusters(retry=True)
     for name in ("batch", "shop"):
-        await west.cli(f"namespace register -n {name} --clusters west,east --active-cluster west")
+        await pair.register(name, retry=True)
     await phase("loading", west, load(west, workflows, activities))
-    await west.cli("replication status")
+    await west.retry_cli("replication status")
     await phase("slow worker", west, work_slowly(west))
-    for cluster in (west, east):
-        cluster.host.kill()
-    await asyncio.gather(west.start(), east.start())
+    pair.kill()
+    await pair.start()
     await phase("after a crash of both", west, work_slowly(west))
     for name in ("shop", "batch"):
-        await east.cli(f"namespace failover -n {name} --to east --accept-unknown")
+        await east.retry_cli(f"namespace failover -n {name} --to east --accept-unknown")
     await phase("after a failover", east, east.wait_for_backlog(workflows * activities - 4 * STEADY_SECONDS))
     await phase("while the ledger lists the inherited tasks", east, work_slowly(east))
     return report
@@ -193,11 +181,11 @@ def main() -> int:
     if arguments.workflows < 1 or arguments.workflows * arguments.activities < 1000:
         parser.error("--workflows times --activities must be at least 1000")
     binary = Path(os.environ.get("MERIDIAN_BIN", "target/release/meridian")).resolve()
-    with tempfile.TemporaryDirectory(prefix="meridian-backlog-") as folder, ExitStack() as stack:
-        west, east = (Cluster(binary, Path(folder), name, arguments.port + offset) for name, offset in (("west", 0), ("east", 100)))
-        for cluster in (west, east):
-            stack.callback(cluster.host.kill)
-        report = asyncio.run(measure(west, east, arguments.workflows, arguments.activities))
+    with tempfile.TemporaryDirectory(prefix="meridian-backlog-") as folder:
+        west = BacklogCluster("west", binary, Path(folder), arguments.port)
+        east = BacklogCluster("east", binary, Path(folder), arguments.port + 100)
+        with Pair(west, east) as pair:
+            report = asyncio.run(measure(pair, arguments.workflows, arguments.activities))
     lines = (f"{name}: " + ", ".join(f"{key} {value}" for key, value in figures.items()) for name, figures in report.items())
     print(json.dumps(report) if arguments.output == "json" else "\n".join(lines))
     return 0

@@ -15,13 +15,15 @@ import time
 from contextlib import AsyncExitStack
 from pathlib import Path
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.wait import until
 from scenarios.python.program import run_and_exit
 from scenarios.trial.automatic_faults import Automatic, Frozen, Isolated, Killed
 from scenarios.trial.deployment import (
     PORT_COUNT,
     ROOT,
-    Cluster,
     Deployment,
+    TrialCluster,
     is_healthy,
     require_environment,
 )
@@ -29,7 +31,6 @@ from scenarios.trial.gateways import Gateway, start_gateways
 from scenarios.trial.stock_clients import TASK_QUEUE, StockClient
 from scenarios.trial.stock_load import StockLoad
 from scenarios.trial.workers import BUILDERS, CLIENT_BUILDERS, PROGRAMS
-from scenarios.upgrade.servers import NAMESPACE, until
 
 FAULTS: dict[str, type[Automatic]] = {"kill": Killed, "freeze": Frozen, "partition": Isolated}
 # Few shards keep restarts and switchovers cheap.
@@ -53,7 +54,7 @@ class Rounds:
         """Moves the first namespace, and as many others as it takes for their clusters to alternate."""
         west, east = self.deployment.clusters
         targets = [east, west] if NAMESPACE in await self._list_active(west) else [west, east]
-        moves: dict[str, Cluster] = {}
+        moves: dict[str, TrialCluster] = {}
         for parity, target in enumerate(targets):
             active = await self._list_active(target)
             moves |= {namespace: target for namespace in self.load.namespaces[parity::2] if namespace not in active}
@@ -108,7 +109,7 @@ class Rounds:
         print(f"[{time.monotonic() - self.began:4.0f} s] {summary}", *tally.violations, sep="\n  ", flush=True)
         self.deployment.require_running()
 
-    async def _list_active(self, cluster: Cluster) -> list[str]:
+    async def _list_active(self, cluster: TrialCluster) -> list[str]:
         return [name for name in self.load.namespaces if await is_healthy(cluster.health_port, f"/health/active?namespace={name}")]
 
     async def _wait_until_armed(self) -> None:
@@ -122,7 +123,7 @@ async def create_namespaces(deployment: Deployment, arguments: argparse.Namespac
     if arguments.failovers:
         await deployment.start_witness()
 
-    async def create(name: str, active: Cluster) -> None:
+    async def create(name: str, active: TrialCluster) -> None:
         if name != NAMESPACE:
             await deployment.active.retry_cli(f"namespace register -n {name} --clusters west,east --active-cluster {active.name}")
         await until(f"{name} is active", lambda: is_healthy(active.health_port, f"/health/active?namespace={name}"))
@@ -154,7 +155,7 @@ async def run_rounds(arguments: argparse.Namespace, binary: Path, folder: Path) 
         (folder / "gates").mkdir()
         for name in namespaces:
             variables = {"NAMESPACE": name}
-            deployment.spawn(f"worker-{name}", [*worker, deployment.address, "certs", "gates", TASK_QUEUE, str(WORKER_CACHE_SIZE)], variables)
+            deployment.processes.spawn(f"worker-{name}", [*worker, deployment.address, "certs", "gates", TASK_QUEUE, str(WORKER_CACHE_SIZE)], variables)
         clients = [await StockClient.start(deployment, sdk, program) for sdk, program in programs.items()]
         load = StockLoad(clients, namespaces, stack.enter_context((folder / "calls.jsonl").open("w")))
         rounds = Rounds(deployment, load)

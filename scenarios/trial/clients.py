@@ -14,8 +14,8 @@ from temporalio.client import Client, WorkflowUpdateRPCTimeoutOrCancelledError
 from temporalio.common import WorkflowIDConflictPolicy
 from temporalio.service import RPCError, RPCStatusCode
 
+from scenarios.harness.wait import until
 from scenarios.trial.checker import Call, History
-from scenarios.upgrade.servers import until
 
 RPC_TIMEOUT = timedelta(seconds=15)
 BACKOFF_SECONDS = 0.1

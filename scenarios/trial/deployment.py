@@ -2,28 +2,29 @@
 
 import asyncio
 import json
-import os
 import shutil
-import subprocess
 import sys
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
 
 from temporalio.client import Client, TLSConfig
 
-from scenarios.frozen.stores import Postgres, postgres_server
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.cluster import SEPARATE_SERVICES, Cluster
+from scenarios.harness.pair import Pair
+from scenarios.harness.postgres import Postgres, postgres_server
+from scenarios.harness.process import Processes, succeed
+from scenarios.harness.wait import until
 from scenarios.interop.link import Link
 from scenarios.manual.processes import is_listening
-from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, command, succeed, until
 
 ROOT = Path(__file__).resolve().parents[2]
 SHARDS = 64
 PORT_COUNT = 300
 EXIT_UNKNOWN = 3
-# Offsets from a host's first port, from a cluster's first port, and from the trial's first port.
-METRICS_OFFSET = 8
+# Offsets from a cluster's first port, and from the trial's first port.
 LINK_OFFSET = 50
 BALANCER_OFFSET, POSTGRES_OFFSET, ETCD_OFFSET = 200, 201, 202
 GATEWAY_OFFSET = 220
@@ -52,68 +53,41 @@ async def is_healthy(port: int, route: str) -> bool:
         return False
 
 
-class Cluster:
+class TrialCluster(Cluster):
     """Four processes. `link` carries the peer's connections to this cluster."""
 
     def __init__(self, name: str, binary: Path, folder: Path, port: int, postgres: Postgres, witness_port: int, shards: int) -> None:
-        self.name = name
-        self.binary = binary
-        self.certificates = folder / "certs"
+        datastore = {**postgres.create(name), "maxConns": 8}
+        super().__init__(name, binary, folder, port, datastore=datastore, shards=shards, layout=SEPARATE_SERVICES)
         self.command_log = folder / f"{name}-commands.log"
-        self.address = f"127.0.0.1:{port}"
-        self.health_port = port + METRICS_OFFSET
+        self.health_port = self.hosts[0].metrics_port
         self.link = Link(port)
         self.link_port = port + LINK_OFFSET
+        self.peer_address = f"127.0.0.1:{self.link_port}"
         self.witness_link = Link(witness_port)
-        self.settings = folder / f"{name}-settings.yaml"
-        self.settings.write_text(json.dumps({"system.witnessAddress": [{"value": f"127.0.0.1:{self.link_port + 1}"}]}))
-        datastore = {**postgres.create(name), "maxConns": 8}
-        self.hosts = [Host(folder, name, port + 10 * n, datastore, [service]) for n, service in enumerate(SERVICES)]
-        for host in self.hosts:
-            self._extend_config(host, shards)
+        self.write_settings({"system.witnessAddress": f"127.0.0.1:{self.link_port + 1}"})
+        self.serve_metrics()
+        self._require_mutual_tls(folder / "certs")
 
-    def _extend_config(self, host: Host, shards: int) -> None:
-        ca = [str(self.certificates / "ca.pem")]
-        own = {"certFile": f"{self.certificates}/{self.name}.pem", "keyFile": f"{self.certificates}/{self.name}.key"}
+    def _require_mutual_tls(self, certificates: Path) -> None:
+        ca = [str(certificates / "ca.pem")]
+        own = {"certFile": f"{certificates}/{self.name}.pem", "keyFile": f"{certificates}/{self.name}.key"}
         server = {"server": {**own, "clientCaFiles": ca, "requireClientAuth": True}}
         client = {"client": {**own, "rootCaFiles": ca}}
-        config = json.loads(host.config.read_text())
-        config["persistence"]["numHistoryShards"] = shards
-        config["dynamicConfigClient"] = {"filepath": str(self.settings)}
-        config["global"] = {
-            "metrics": {"prometheus": {"listenAddress": f"127.0.0.1:{host.port + METRICS_OFFSET}"}},
-            "tls": {"frontend": server, "internode": server | client, "remoteClusters": {"*": client}},
-        }
-        host.config.write_text(json.dumps(config))
-
-    async def schema(self, action: str) -> None:
-        await succeed(self.binary, "schema", action, "--config", self.hosts[0].config)
-
-    async def start(self) -> None:
-        await asyncio.gather(*(host.start(self.binary) for host in self.hosts))
-
-    async def stop(self) -> None:
-        await asyncio.gather(*(host.stop() for host in self.hosts))
-
-    def kill(self) -> None:
-        for host in self.hosts:
-            host.kill()
-
-    def send_signal(self, number: int) -> None:
-        for host in self.hosts:
-            assert host.process is not None
-            host.process.send_signal(number)
+        self.configure({"global": {"tls": {"frontend": server, "internode": server | client, "remoteClusters": {"*": client}}}})
+        files = {"ca": "ca.pem", "cert": "operator.pem", "key": "operator.key"}
+        self.cli_options = [f"--tls-{flag}-path={certificates / name}" for flag, name in files.items()]
 
     async def cli(self, words: str) -> Any:
-        """Runs a command that must succeed, and logs and returns its JSON output."""
-        output = await succeed(self.binary, *self._arguments(words))
+        """Also logs the command and its output."""
+        output = await super().cli(words)
         with self.command_log.open("a") as log:
-            log.write(f"$ meridian {words}\n{output}")
-        return json.loads(output or "null")
+            log.write(f"$ meridian {words}\n{json.dumps(output, indent=2)}\n")
+        return output
 
     async def try_cli(self, words: str) -> Any:
         """Returns a command's JSON output, or None if the command fails."""
-        result = await command(self.binary, *self._arguments(words))
+        result = await self.run_cli(words)
         return json.loads(result.stdout) if result.returncode == 0 else None
 
     async def is_active(self) -> bool:
@@ -123,31 +97,11 @@ class Cluster:
 
     async def read_ledger(self) -> Any:
         """Returns the report, also if the ledger is incomplete, or None if the command fails."""
-        result = await command(self.binary, *self._arguments(f"ledger show -n {NAMESPACE}"))
+        result = await self.run_cli(f"ledger show -n {NAMESPACE}")
         return json.loads(result.stdout) if result.returncode in (0, EXIT_UNKNOWN) else None
 
-    async def retry_cli(self, words: str) -> None:
-        """Repeats a command until it succeeds, as the runbooks' `until` loops do."""
-        output = ""
 
-        async def succeeds() -> bool:
-            nonlocal output
-            result = await command(self.binary, *self._arguments(words))
-            output = result.stdout + result.stderr
-            return result.returncode == 0
-
-        try:
-            await until(f"`meridian {words}` succeeds in {self.name}", succeeds)
-        except TimeoutError as error:
-            raise TimeoutError(f"{error}; its last output:\n{output}") from None
-
-    def _arguments(self, words: str) -> list[str]:
-        files = {"ca": "ca.pem", "cert": "operator.pem", "key": "operator.key"}
-        tls = [f"--tls-{flag}-path={self.certificates / name}" for flag, name in files.items()]
-        return [*words.split(), "--address", self.address, *tls, "--output", "json"]
-
-
-class Deployment:
+class Deployment(Pair[TrialCluster]):
     """The clusters in their current roles, and the processes that end with the trial."""
 
     def __init__(self, stack: AsyncExitStack, binary: Path, folder: Path, port: int, shards: int = SHARDS) -> None:
@@ -159,10 +113,10 @@ class Deployment:
         self.closed_address = f"127.0.0.1:{port + PORT_COUNT - 1}"
         self.postgres = stack.enter_context(postgres_server(folder, port + POSTGRES_OFFSET))
         self.etcd_port = port + ETCD_OFFSET
-        self.active = Cluster("west", binary, folder, port, self.postgres, self.etcd_port, shards)
-        self.standby = Cluster("east", binary, folder, port + 100, self.postgres, self.etcd_port, shards)
-        self.clusters = (self.active, self.standby)
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        west = TrialCluster("west", binary, folder, port, self.postgres, self.etcd_port, shards)
+        east = TrialCluster("east", binary, folder, port + 100, self.postgres, self.etcd_port, shards)
+        super().__init__(west, east)
+        self.processes = Processes(stack, folder)
 
     async def start(self) -> None:
         await succeed(self.binary, "certs", "issue", "--dir", self.folder / "certs", "--clusters", "west,east,witness,gateway")
@@ -172,10 +126,9 @@ class Deployment:
                 relay = await asyncio.start_server(link.serve, "127.0.0.1", cluster.link_port + offset)
                 self.stack.callback(relay.close)
             await cluster.schema("setup")
-        await asyncio.gather(*(cluster.start() for cluster in self.clusters))
-        for cluster, peer in (self.clusters, self.clusters[::-1]):
-            await cluster.retry_cli(f"cluster upsert --frontend-address 127.0.0.1:{peer.link_port}")
-        await self.active.retry_cli(f"namespace register -n {NAMESPACE} --clusters west,east --active-cluster west")
+        await super().start()
+        await self.connect_clusters(retry=True)
+        await self.register(NAMESPACE, retry=True)
         await self.active.retry_cli("replication status")
 
     def witness_urls(self) -> tuple[str, str]:
@@ -193,7 +146,7 @@ class Deployment:
         urls = f"--listen-client-urls={clients} --advertise-client-urls={clients} --listen-peer-urls={peers}"
         members = f"--initial-advertise-peer-urls={peers} --initial-cluster=default={peers}"
         tls = "--client-cert-auth --trusted-ca-file=certs/ca.pem --cert-file=certs/witness.pem --key-file=certs/witness.key"
-        self.spawn(name, f"etcd --data-dir={name} {urls} {members} {tls}".split())
+        self.processes.spawn(name, f"etcd --data-dir={name} {urls} {members} {tls}".split())
 
         async def serves() -> bool:
             return "ready to serve client requests" in (self.folder / f"{name}.log").read_text()
@@ -207,22 +160,14 @@ class Deployment:
         for cluster in self.clusters:
             variables[f"{cluster.name.upper()}_ADDRESS"] = cluster.address
             variables[f"{cluster.name.upper()}_HEALTH_PORT"] = str(cluster.health_port)
-        self.spawn("haproxy", ["haproxy", "-f", ROOT / "deploy/haproxy/haproxy.cfg"], variables)
+        self.processes.spawn("haproxy", ["haproxy", "-f", ROOT / "deploy/haproxy/haproxy.cfg"], variables)
         await self.wait_for_balancer(self.active)
 
-    def spawn(self, name: str, line: Sequence[str | Path], variables: Mapping[str, str] | None = None) -> None:
-        """Starts a process that must run until the trial ends."""
-        env = {"PATH": os.environ["PATH"], **(variables or {})}
-        with (self.folder / f"{name}.log").open("ab") as log:
-            process = self.processes[name] = subprocess.Popen(line, cwd=self.folder, env=env, stdout=log, stderr=log)
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
-
     def require_running(self) -> None:
-        hosts = {host.name: host.process for cluster in self.clusters for host in cluster.hosts}
-        for name, process in (hosts | self.processes).items():
-            if process is not None and process.poll() is not None:
-                raise RuntimeError(f"{name} exited with {process.returncode}; see {name}.log")
+        for cluster in self.clusters:
+            for host in cluster.hosts:
+                host.require_running()
+        self.processes.require_running()
 
     async def connect(self, address: str) -> Client:
         ca, certificate, key = ((self.folder / "certs" / name).read_bytes() for name in ("ca.pem", "operator.pem", "operator.key"))
@@ -236,7 +181,7 @@ class Deployment:
         writer.close()
         return response.decode()
 
-    async def wait_for_balancer(self, *clusters: Cluster) -> None:
+    async def wait_for_balancer(self, *clusters: TrialCluster) -> None:
         """Waits until exactly these clusters have passed HAProxy's last check."""
         names = {cluster.name for cluster in clusters}
 

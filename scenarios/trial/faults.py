@@ -5,8 +5,10 @@ import signal
 
 from temporalio.api.workflowservice.v1 import GetClusterInfoRequest
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.pair import Pair
+from scenarios.harness.process import succeed
 from scenarios.trial.deployment import Deployment
-from scenarios.upgrade.servers import NAMESPACE, succeed
 
 
 class Fault:
@@ -160,8 +162,7 @@ class Destroy(Fault):
         await asyncio.to_thread(self.deployment.postgres.create, self.failed.name)
         await self.failed.schema("setup")
         await self.failed.start()
-        for cluster, peer in ((self.failed, self.peer), (self.peer, self.failed)):
-            await cluster.retry_cli(f"cluster upsert --frontend-address 127.0.0.1:{peer.link_port}")
+        await Pair(self.failed, self.peer).connect_clusters(retry=True)
 
 
 FAULTS: dict[str, type[Fault]] = {

@@ -2,13 +2,15 @@
 
 import asyncio
 
+from scenarios.harness.process import stop
+from scenarios.harness.wait import until
 from scenarios.trial.deployment import (
     BALANCER_OFFSET,
     GATEWAY_OFFSET,
     Deployment,
     is_healthy,
 )
-from scenarios.upgrade.servers import TIMEOUT, load_balancer, until
+from scenarios.upgrade.balancer import load_balancer
 
 
 class Gateway:
@@ -30,7 +32,7 @@ class Gateway:
             "--tls-key=certs/gateway.key",
             "--client-ca=certs/ca.pem",
         ]
-        self.deployment.spawn(self.name, [self.deployment.binary, "gateway", *flags])
+        self.deployment.processes.spawn(self.name, [self.deployment.binary, "gateway", *flags])
 
         async def is_ready() -> bool:
             self.deployment.require_running()
@@ -39,10 +41,7 @@ class Gateway:
         await until(f"{self.name} is ready", is_ready)
 
     async def restart(self) -> None:
-        process = self.deployment.processes[self.name]
-        process.terminate()
-        if code := await asyncio.to_thread(process.wait, TIMEOUT):
-            raise RuntimeError(f"{self.name} exited with {code} after SIGTERM; see {self.name}.log")
+        await asyncio.to_thread(stop, self.deployment.processes[self.name])
         await self.start()
 
 

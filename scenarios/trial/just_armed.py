@@ -13,16 +13,17 @@ import tempfile
 import time
 from pathlib import Path
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.wait import until
 from scenarios.python.program import run_and_exit
-from scenarios.trial.deployment import ROOT, Cluster, Deployment, deploy
-from scenarios.upgrade.servers import NAMESPACE, until
+from scenarios.trial.deployment import ROOT, Deployment, TrialCluster, deploy
 
 ROUND_TRIP_SECONDS = 0.16
 # Leaves time for the start that precedes the kill.
 WAIT_SECONDS_MAX = 2.5
 
 
-async def run_round(deployment: Deployment, active: Cluster, standby: Cluster, number: int) -> float:
+async def run_round(deployment: Deployment, active: TrialCluster, standby: TrialCluster, number: int) -> float:
     """Returns the seconds from the kill to the takeover."""
     client = await deployment.connect(active.address)
     workflow_id = f"round-{number}"

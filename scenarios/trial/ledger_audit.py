@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
+from scenarios.harness.wait import until
 from scenarios.trial.checker import Call, History, Violation
 from scenarios.trial.clients import read_history
 from scenarios.trial.deployment import Deployment
@@ -19,7 +20,6 @@ from scenarios.trial.ledger_checker import (
     check_restored,
     find_repeats,
 )
-from scenarios.upgrade.servers import until
 
 POLL_SECONDS = 0.5
 

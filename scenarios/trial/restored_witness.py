@@ -12,8 +12,9 @@ import tempfile
 import time
 from pathlib import Path
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.process import succeed
 from scenarios.trial.deployment import ROOT, Deployment, deploy
-from scenarios.upgrade.servers import NAMESPACE, succeed
 
 # After a longer interruption, a cluster distrusts the witness anyway.
 GAP_SECONDS_MAX = 10

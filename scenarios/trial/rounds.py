@@ -18,6 +18,8 @@ from temporalio.client import (
     WorkflowUpdateFailedError,
 )
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.wait import until
 from scenarios.trial.checker import CLOSE, History, Violation, check, count_lost_events
 from scenarios.trial.clients import (
     NO_FORWARDING,
@@ -36,7 +38,6 @@ from scenarios.trial.workload import (
     ScriptedAccount,
     send_random_traffic,
 )
-from scenarios.upgrade.servers import NAMESPACE, until
 
 RANDOM_CLIENTS = 3
 PROBE_INTERVAL_SECONDS = 0.25

@@ -108,7 +108,7 @@ async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, 
             await deployment.start_witness()
         (folder / "gates").mkdir()
         for task_queue, cache_size in CACHE_SIZES.items():
-            deployment.spawn(f"worker-{task_queue}", [*worker, deployment.address, "certs", "gates", task_queue, str(cache_size)])
+            deployment.processes.spawn(f"worker-{task_queue}", [*worker, deployment.address, "certs", "gates", task_queue, str(cache_size)])
         client = await deployment.connect(deployment.address)
         for number, fault in enumerate(arguments.fault, 1):
             kind = ALL_FAULTS[fault]

@@ -11,8 +11,10 @@ import sys
 import tempfile
 from pathlib import Path
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.process import succeed
+from scenarios.harness.wait import until
 from scenarios.trial.deployment import ROOT, Deployment, deploy
-from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
 # Well above the 10 s for which a cluster may be out of contact.
 ELECTION_SECONDS = 20
@@ -28,7 +30,7 @@ async def kill_active_without_quorum(deployment: Deployment) -> None:
     await asyncio.sleep(ELECTION_SECONDS)
     urls = f"--listen-client-urls={second_clients} --advertise-client-urls={second_clients} --listen-peer-urls={second}"
     members = f"--initial-advertise-peer-urls={second} --initial-cluster=default={first},second={second}"
-    deployment.spawn("second", f"etcd --name=second --initial-cluster-state=existing {urls} {members}".split())
+    deployment.processes.spawn("second", f"etcd --name=second --initial-cluster-state=existing {urls} {members}".split())
 
 
 async def check(binary: Path, folder: Path, port: int) -> None:

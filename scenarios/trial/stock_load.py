@@ -14,9 +14,9 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import TextIO
 
+from scenarios.harness.wait import until
 from scenarios.trial.call_checker import StockCall, check_call
 from scenarios.trial.stock_clients import StockClient
-from scenarios.upgrade.servers import until
 
 METHODS = ["signal", "update", "query"]
 SLOW_START_INTERVAL_SECONDS = 3

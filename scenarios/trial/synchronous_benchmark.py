@@ -15,8 +15,9 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
+from scenarios.harness.cluster import Cluster
+from scenarios.harness.pair import Pair, sqlite_pair
 from scenarios.interop.link import Link
-from scenarios.upgrade.servers import SERVICES, Host, command, succeed, until
 
 # Each load has the options of `meridian bench`, and its figures: a name, and the step whose median it is.
 LOADS: list[tuple[str, dict[str, str | None]]] = [
@@ -28,46 +29,26 @@ LOADS: list[tuple[str, dict[str, str | None]]] = [
 ]
 
 
-class Pair:
-    """West and east on SQLite, with the namespaces `sync` and `async`."""
+async def start(pair: Pair[Cluster], stack: AsyncExitStack, round_trip_ms: float) -> None:
+    """Starts the pair with delayed links, and the namespaces `sync` and `async`."""
+    await pair.start()
+    for cluster in pair:
+        link = Link(cluster.port)
+        link.delay = round_trip_ms / 2000
+        stack.callback((await link.listen()).close)
+        cluster.peer_address = link.address
+    await pair.connect_clusters(retry=True)
+    for name in ("async", "sync"):
+        await pair.register(name, f"--durability {name}", retry=True)
 
-    def __init__(self, binary: Path, folder: Path, port: int) -> None:
-        self.binary = binary
-        self.west, self.east = (
-            Host(folder, name, port + offset, {"pluginName": "sqlite", "databaseName": f"{folder}/{name}.db"}, SERVICES)
-            for name, offset in (("west", 0), ("east", 100))
-        )
 
-    async def start(self, stack: AsyncExitStack, round_trip_ms: float) -> None:
-        for host in (self.west, self.east):
-            stack.callback(host.kill)
-            await host.start(self.binary)
-        for host, peer in ((self.west, self.east), (self.east, self.west)):
-            link = Link(peer.port)
-            link.delay = round_trip_ms / 2000
-            stack.callback((await link.listen()).close)
-            await self._retry(host, f"cluster upsert --frontend-address {link.address}")
-        for name in ("async", "sync"):
-            await self._retry(self.west, f"namespace register -n {name} --clusters west,east --durability {name}")
-
-    async def measure(self, namespace: str, load: str, seconds: int) -> Any:
-        options = f"bench --address {self.west.address} -n {namespace} {load} --duration {seconds}s --warmup 2s --output json"
-        print(f"{namespace}: {load}", file=sys.stderr)
-        [section] = json.loads(await succeed(self.binary, *options.split()))["sections"]
-        # A saturated server rejects some starts.
-        if any(error["code"] != "ResourceExhausted" for error in section["errors"]):
-            raise RuntimeError(f"calls failed: {section['errors']}")
-        return section
-
-    async def drain(self) -> None:
-        """Keeps one load's replication out of the next one's figures."""
-        await self._retry(self.west, "replication status")
-
-    async def _retry(self, host: Host, words: str) -> None:
-        async def succeeds() -> bool:
-            return (await command(self.binary, *words.split(), "--address", host.address)).returncode == 0
-
-        await until(f"`meridian {words}` succeeds", succeeds)
+async def measure(cluster: Cluster, namespace: str, load: str, seconds: int) -> Any:
+    print(f"{namespace}: {load}", file=sys.stderr)
+    [section] = (await cluster.cli(f"bench -n {namespace} {load} --duration {seconds}s --warmup 2s"))["sections"]
+    # A saturated server rejects some starts.
+    if any(error["code"] != "ResourceExhausted" for error in section["errors"]):
+        raise RuntimeError(f"calls failed: {section['errors']}")
+    return section
 
 
 def figure(section: Any, step: str | None) -> float:
@@ -78,20 +59,21 @@ async def compare(arguments: argparse.Namespace, binary: Path, folder: Path) -> 
     samples: dict[str, dict[str, list[float]]] = {}
 
     async def sample(column: str, namespace: str, load: str, figures: dict[str, str | None]) -> None:
-        section = await pair.measure(namespace, load, arguments.seconds)
+        section = await measure(pair.active, namespace, load, arguments.seconds)
         for name, step in figures.items():
             samples.setdefault(name, {}).setdefault(column, []).append(figure(section, step))
 
     async with AsyncExitStack() as stack:
-        pair = Pair(binary, folder, arguments.port)
-        await pair.start(stack, arguments.round_trip)
+        pair = stack.enter_context(sqlite_pair(binary, folder, arguments.port))
+        await start(pair, stack, arguments.round_trip)
         for load, figures in LOADS:
             for namespace in ("async", "sync", "sync", "async"):
                 await sample(namespace, namespace, load, figures)
-                await pair.drain()
-        pair.east.kill()
+                # Keeps one load's replication out of the next one's figures.
+                await pair.active.retry_cli("replication status")
+        pair.standby.kill()
         # These calls fail, and their retries keep the synchronous namespace stalled.
-        blocked = f"bench --address {pair.west.address} -n sync --rate 20 --duration 1h"
+        blocked = f"bench --address {pair.active.address} -n sync --rate 20 --duration 1h"
         process = await asyncio.to_thread(subprocess.Popen[bytes], [str(binary), *blocked.split()], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         stack.callback(process.wait)
         stack.callback(process.kill)

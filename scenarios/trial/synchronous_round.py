@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections import Counter
 
+from scenarios.harness.client import NAMESPACE
 from scenarios.trial.checker import (
     History,
     Violation,
@@ -14,7 +15,6 @@ from scenarios.trial.checker import (
 from scenarios.trial.ledger_audit import LedgerAudit
 from scenarios.trial.rounds import RANDOM_CLIENTS, Outcome, Round, in_background
 from scenarios.trial.workload import CASES, Case, send_random_traffic
-from scenarios.upgrade.servers import NAMESPACE
 
 ONE_WAY_SECONDS = 0.02
 

@@ -20,6 +20,8 @@ from temporalio.client import (
 )
 from temporalio.service import RPCError
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.wait import until
 from scenarios.trial.checker import CLOSE, History, Violation
 from scenarios.trial.clients import (
     RecordingClient,
@@ -30,7 +32,6 @@ from scenarios.trial.clients import (
 from scenarios.trial.deployment import Deployment
 from scenarios.trial.wait_checker import check_wait, find_progress
 from scenarios.trial.waits import Release, Wait
-from scenarios.upgrade.servers import NAMESPACE, until
 
 WORKER = Path(__file__).resolve().parent / "python/waiting_worker.py"
 # Longer than the trial waits, so that a lost workflow task stops its workflow.
@@ -61,7 +62,7 @@ class WaitingWorkflows:
             workers[self.regional_queue] = [*command, self.regional_queue]
             workers[f"{self.name}-replacement"] = [*command, self.regional_queue, self._gate(self.regional_queue, "lost")]
         for name, line in workers.items():
-            self.deployment.spawn(name, line)
+            self.deployment.processes.spawn(name, line)
         request = CreateNexusEndpointRequest()
         request.spec.name = self.name
         request.spec.target.worker.namespace = NAMESPACE

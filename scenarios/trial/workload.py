@@ -6,9 +6,9 @@ import random
 from dataclasses import dataclass
 from pathlib import Path
 
+from scenarios.harness.wait import until
 from scenarios.trial.checker import History, is_idle, recompute
 from scenarios.trial.clients import RecordingClient, WorkflowMissing, follow_history
-from scenarios.upgrade.servers import until
 
 CACHED, UNCACHED = "cached", "uncached"
 # The workflow cache size of each task queue's worker.

@@ -12,7 +12,8 @@ from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from scenarios.upgrade.servers import NAMESPACE, until
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.wait import until
 
 NAME = "shop"
 QUEUE = TaskQueue(name="versioned")

@@ -12,7 +12,7 @@ from temporalio.client import Client
 from temporalio.common import RetryPolicy
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from scenarios.upgrade.servers import TIMEOUT, until
+from scenarios.harness.wait import TIMEOUT, until
 
 # By workflow id: the activity `hold` has started, and it may return.
 _holding: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)

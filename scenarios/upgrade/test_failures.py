@@ -6,8 +6,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.cluster import Cluster
+from scenarios.harness.pair import Pair, sqlite_pair
+from scenarios.harness.process import command, succeed
+from scenarios.harness.wait import until
 from scenarios.upgrade.releases import Release
-from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, command, succeed, until
 
 
 @dataclass(frozen=True)
@@ -104,9 +108,11 @@ async def run_cases(binary: Path, situation: str, cases: list[Case], *options: s
     return results
 
 
-async def run_on_clusters(binary: Path, west: Host, east: Host) -> Results:
-    async def run(situation: str, cases: list[Case], host: Host) -> Results:
-        return await run_cases(binary, situation, cases, "--address", host.address, "--output", "json")
+async def run_on_clusters(binary: Path, pair: Pair[Cluster]) -> Results:
+    west, east = pair
+
+    async def run(situation: str, cases: list[Case], cluster: Cluster) -> Results:
+        return await run_cases(binary, situation, cases, "--address", cluster.address, "--output", "json")
 
     async def dry_run() -> str:
         line = [*SWITCHOVER.split(), "--to", "east", "--max-pause", "20s", "--dry-run"]
@@ -118,13 +124,10 @@ async def run_on_clusters(binary: Path, west: Host, east: Host) -> Results:
     async def has_no_streams() -> bool:
         return "4 of 4 shards have no stream" in await dry_run()
 
-    for host in (west, east):
-        await host.start(binary)
-    for here, other in [(west, east), (east, west)]:
-        await succeed(binary, "cluster", "upsert", "--address", here.address, "--frontend-address", other.address)
+    await pair.start()
+    await pair.connect_clusters()
     for name in ("moved", NAMESPACE):
-        register = ["namespace", "register", "-n", name, "--clusters", "west,east", "--active-cluster", "west"]
-        await succeed(binary, *register, "--address", west.address)
+        await pair.register(name)
     await succeed(binary, "namespace", "register", "-n", "local", "--address", east.address)
     await until("a switchover is possible", is_ready)
     results = await run("connected", CONNECTED, east)
@@ -140,20 +143,20 @@ async def run_on_clusters(binary: Path, west: Host, east: Host) -> Results:
     return results | await run("server down", SERVER_DOWN, east)
 
 
-async def run_on_files(binary: Path, host: Host) -> Results:
-    config = json.loads(host.config.read_text())
-    settings = host.config.with_name("settings.yaml")
+async def run_on_files(binary: Path, cluster: Cluster) -> Results:
+    config = json.loads(cluster.config.read_text())
+    settings = cluster.config.with_name("settings.yaml")
 
     async def run(situation: str, cases: list[Case], changes: dict[str, Any]) -> Results:
-        host.config.write_text(json.dumps(config | changes))
-        return await run_cases(binary, situation, cases, "--config", host.config)
+        cluster.config.write_text(json.dumps(config | changes))
+        return await run_cases(binary, situation, cases, "--config", cluster.config)
 
     def with_secondary(section: dict[str, Any]) -> dict[str, Any]:
         stores = config["persistence"]["datastores"] | {"unused": {"elasticsearch": section}}
         return {"persistence": config["persistence"] | {"secondaryVisibilityStore": "unused", "datastores": stores}}
 
-    # The host has stopped, so nothing listens on its port.
-    unreachable = {"url": {"scheme": "http", "host": host.address}, "indices": {"visibility": "v"}}
+    # The cluster has stopped, so nothing listens on its port.
+    unreachable = {"url": {"scheme": "http", "host": cluster.address}, "indices": {"visibility": "v"}}
     settings.write_text("system.secondaryVisibilityWritingMode: [{ value: false }]\n")
     results = await run("leftover store", LEFTOVER_STORE, with_secondary(unreachable))
     results |= await run("malformed store", MALFORMED_STORE, with_secondary({"url": [1]}))
@@ -162,15 +165,8 @@ async def run_on_files(binary: Path, host: Host) -> Results:
 
 async def record(binary: Path, folder: Path, port: int) -> Results:
     folder.mkdir()
-    west, east = (
-        Host(folder, name, port + offset, {"pluginName": "sqlite", "databaseName": f"{folder}/{name}.db"}, SERVICES)
-        for name, offset in [("west", 0), ("east", 100)]
-    )
-    try:
-        return await run_on_clusters(binary, west, east) | await run_on_files(binary, west)
-    finally:
-        west.kill()
-        east.kill()
+    with sqlite_pair(binary, folder, port) as pair:
+        return await run_on_clusters(binary, pair) | await run_on_files(binary, pair.active)
 
 
 async def compare_failures(release: Release, new: Path, _level: int, folder: Path, port: int) -> None:

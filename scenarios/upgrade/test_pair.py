@@ -7,30 +7,25 @@ import uuid
 from temporalio.client import Schedule, ScheduleActionStartWorkflow, ScheduleSpec
 from temporalio.service import RPCError, RPCStatusCode
 
+from scenarios.harness.client import NAMESPACE, connect
+from scenarios.harness.pair import sqlite_pair
+from scenarios.harness.process import command, succeed
+from scenarios.harness.wait import until
 from scenarios.upgrade.deployments import Rollouts
 from scenarios.upgrade.load import Load
-from scenarios.upgrade.servers import (
-    NAMESPACE,
-    SERVICES,
-    Host,
-    command,
-    connect,
-    succeed,
-    until,
-)
 
 # Makes a standby serve a read itself instead of forwarding it.
 LOCAL = {"xdc-redirection": "false"}
 
 
-class Pair:
-    def __init__(self, hosts, loads, new, release):
-        self.hosts, self.loads, self.new, self.release = hosts, loads, new, release
+class Upgrade:
+    def __init__(self, clusters, loads, new, release):
+        self.clusters, self.loads, self.new, self.release = clusters, loads, new, release
         self.active = "west"
         self.rollouts = Rollouts(release.format_level)
 
     async def status(self, cluster):
-        address = self.hosts[cluster].address
+        address = self.clusters[cluster].address
         line = ["replication", "status", "--streams-only", "--address", address, "--output", "json"]
         return json.loads(await succeed(self.new, *line))
 
@@ -39,7 +34,7 @@ class Pair:
         return {entry["cluster"]: entry["format_level"] for entry in releases}
 
     async def switch_over(self, target):
-        source = self.hosts[self.active]
+        source = self.clusters[self.active]
         line = ["namespace", "switchover", "-n", NAMESPACE, "--to", target, "--address", source.address]
         line += ["--max-pause", "20s"]
 
@@ -59,7 +54,7 @@ class Pair:
                 await succeed(source.binary, *line)
             self.active = target
             await self.advance()
-        version = "the new release" if self.hosts[target].binary == self.new else self.release.version
+        version = "the new release" if self.clusters[target].binary == self.new else self.release.version
         print(f"  {target} is active with {version}; the workers of both clusters complete workflows")
 
     async def advance(self):
@@ -67,10 +62,10 @@ class Pair:
             await load.advance(3)
             await load.check_query(load.completed[-1])
 
-    async def upgrade(self, cluster):
+    async def replace_binary(self, cluster):
         async with self.loads[self.active].running(2):
-            await self.hosts[cluster].stop()
-            await self.hosts[cluster].start(self.new)
+            await self.clusters[cluster].stop()
+            await self.clusters[cluster].start(self.new)
             await self.loads[self.active].advance(3)
         print(f"  {cluster} is upgraded")
 
@@ -90,7 +85,7 @@ class Pair:
             return [(event.event_id, event.event_type, event.version, event.event_time) for event in history.events]
 
         async def is_complete():
-            line = ["replication", "status", "--address", self.hosts[self.active].address]
+            line = ["replication", "status", "--address", self.clusters[self.active].address]
             return (await command(self.new, *line)).returncode == 0
 
         await until("the standby has every run", is_complete)
@@ -100,44 +95,33 @@ class Pair:
         await self.rollouts.release(self.loads[self.active].client)
         for load in self.loads.values():
             await self.rollouts.check_versions(load.client)
-        for host in self.hosts.values():
-            letters = json.loads(await succeed(self.new, "dlq", "list", "--address", host.address, "--output", "json"))
+        for cluster in self.clusters.values():
+            letters = json.loads(await succeed(self.new, "dlq", "list", "--address", cluster.address, "--output", "json"))
             assert not any(queue["messages"] for queue in letters), letters
 
 
 async def upgrade_pair(release, new, level, folder, port):
-    old = release.binary()
-    hosts = {
-        name: Host(folder, name, port + offset, {"pluginName": "sqlite", "databaseName": f"{folder}/{name}.db"}, SERVICES)
-        for name, offset in [("west", 0), ("east", 100)]
-    }
-    west, east = hosts.values()
-    try:
-        for host in hosts.values():
-            await host.start(old)
-        for here, other in [(west, east), (east, west)]:
-            await succeed(old, "cluster", "upsert", "--address", here.address, "--frontend-address", other.address)
-        register = ["namespace", "register", "-n", NAMESPACE, "--clusters", "west,east", "--active-cluster", "west"]
-        await succeed(old, *register, "--address", west.address)
+    with sqlite_pair(release.binary(), folder, port) as pair:
+        await pair.start()
+        await pair.connect_clusters()
+        await pair.register(NAMESPACE)
+        clusters = {cluster.name: cluster for cluster in pair}
         # In the released binaries, a query that is in flight during a switchover can time out.
-        loads = {name: Load(name, await connect(host.address), with_queries=False) for name, host in hosts.items()}
-        pair = Pair(hosts, loads, new, release)
+        loads = {name: Load(name, await connect(cluster.address), with_queries=False) for name, cluster in clusters.items()}
+        upgrade = Upgrade(clusters, loads, new, release)
 
         async def reports(levels):
-            return await pair.levels("west") == levels
+            return await upgrade.levels("west") == levels
 
         async with loads["west"].worker(), loads["east"].worker():
-            await pair.switch_over("east")
-            await pair.upgrade("west")
+            await upgrade.switch_over("east")
+            await upgrade.replace_binary("west")
             await until("west knows east's level", lambda: reports({"west": level, "east": release.format_level}))
             for target in ["west", "east", "west"]:
-                await pair.switch_over(target)
-            assert await pair.accepts_schedules() == (release.format_level > 1)
-            await pair.upgrade("east")
+                await upgrade.switch_over(target)
+            assert await upgrade.accepts_schedules() == (release.format_level > 1)
+            await upgrade.replace_binary("east")
             await until("west knows of east's upgrade", lambda: reports({"west": level, "east": level}))
-            assert await pair.accepts_schedules()
-            await pair.switch_over("east")
-        await pair.check_replicas()
-    finally:
-        for host in hosts.values():
-            host.kill()
+            assert await upgrade.accepts_schedules()
+            await upgrade.switch_over("east")
+        await upgrade.check_replicas()

@@ -1,23 +1,16 @@
 """Replaces the processes of one cluster on PostgreSQL, and upgrades its schema beside running hosts."""
 
-import asyncio
 import itertools
 import json
-import subprocess
 
-from scenarios.frozen.stores import postgres_server
+from scenarios.harness.client import NAMESPACE, connect
+from scenarios.harness.cluster import Cluster
+from scenarios.harness.postgres import postgres_server
+from scenarios.harness.process import command, succeed
+from scenarios.harness.wait import until
+from scenarios.upgrade.balancer import load_balancer
 from scenarios.upgrade.deployments import Rollouts
 from scenarios.upgrade.load import Load
-from scenarios.upgrade.servers import (
-    NAMESPACE,
-    SERVICES,
-    Host,
-    command,
-    connect,
-    load_balancer,
-    succeed,
-    until,
-)
 
 
 async def replace_every_process(release, new, level, folder, port):
@@ -25,9 +18,11 @@ async def replace_every_process(release, new, level, folder, port):
     with postgres_server(folder, port + 99) as postgres:
         datastore = postgres.create("west")
         roles = [["history"], ["matching"], ["frontend", "worker"]] * 2
-        hosts = [Host(folder, "west", port + 10 * (n + 1), datastore, services) for n, services in enumerate(roles)]
+        cluster = Cluster("west", old, folder, port + 10, datastore=datastore, layout=roles)
+        hosts = cluster.hosts
         frontends = [host.port for host in hosts if "frontend" in host.services]
         address = f"127.0.0.1:{port}"
+        cluster.configure({"clusterMetadata": {"clusterInformation": {"west": {"rpcAddress": address}}}})
         rollouts = Rollouts(release.format_level)
 
         async def releases():
@@ -45,8 +40,8 @@ async def replace_every_process(release, new, level, folder, port):
 
         balancer = await load_balancer(port, frontends)
         try:
-            await succeed(old, "schema", "setup", "--config", hosts[0].config)
-            await asyncio.gather(*(host.start(old) for host in hosts))
+            await cluster.schema("setup")
+            await cluster.start()
             await succeed(old, "namespace", "register", "-n", NAMESPACE, "--address", address)
             load = Load("orders", await connect(address), with_queries=True)
             async with load.worker(), load.running(3), load.activity_in_flight():
@@ -71,14 +66,13 @@ async def replace_every_process(release, new, level, folder, port):
             print(f"  {len(load.completed)} workflows completed, and no call failed")
         finally:
             balancer.close()
-            for host in hosts:
-                host.kill()
+            cluster.kill()
 
 
 async def guard_the_schema(release, new, level, folder, port):
     """`release` must be one that cannot run on the newest schema."""
     with postgres_server(folder, port + 99) as postgres:
-        host = Host(folder, "west", port, postgres.create("west"), SERVICES)
+        [host] = Cluster("west", release.binary(), folder, port, datastore=postgres.create("west")).hosts
         config = ["--config", host.config]
 
         def record_future_step(version, min_level):
@@ -86,8 +80,7 @@ async def guard_the_schema(release, new, level, folder, port):
                 f"INSERT INTO schema_version VALUES ({version}, 'future', '0');"
                 f"INSERT INTO schema_version_level VALUES ({version}, {min_level})"
             )
-            server = f"postgresql://meridian@127.0.0.1:{postgres.port}/west"
-            subprocess.run([postgres.programs / "psql", "--quiet", server, "-c", sql], check=True)
+            postgres.execute("west", sql)
 
         try:
             await succeed(release.binary(), "schema", "setup", *config)

@@ -12,33 +12,35 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from scenarios.upgrade.servers import NAMESPACE, command, connect, succeed, until
+from scenarios.harness.client import NAMESPACE, connect
+from scenarios.harness.process import command, succeed
+from scenarios.harness.wait import until
 from scenarios.visibility.test_move import configure, temporal
 
 
-async def is_rejected(binary, host, words, cause):
-    result = await command(binary, *words.split(), "--config", host.config)
+async def is_rejected(binary, cluster, words, cause):
+    result = await command(binary, *words.split(), "--config", cluster.config)
     assert result.returncode == 1 and cause in result.stderr, result
 
 
-async def lists_by_an_eleventh_keyword(binary, host):
-    await is_rejected(binary, host, "server", "meridian schema upgrade")
-    await succeed(binary, "schema", "upgrade", "--config", host.config)
+async def lists_by_an_eleventh_keyword(binary, cluster):
+    await is_rejected(binary, cluster, "server", "meridian schema upgrade")
+    await succeed(binary, "schema", "upgrade", "--config", cluster.config)
     try:
-        await host.start(binary)
-        await succeed(binary, "namespace", "register", "-n", NAMESPACE, "--address", host.address)
-        await connect(host.address)
+        await cluster.start(binary)
+        await succeed(binary, "namespace", "register", "-n", NAMESPACE, "--address", cluster.address)
+        await connect(cluster.address)
         attributes = [word for n in range(11) for word in (f"--name=Tag{n:02}", "--type=Keyword")]
-        await temporal(host, "operator", "search-attribute", "create", *attributes)
-        await temporal(host, "workflow", "start", "--type=T", "-t", "q", "-w", "wanted", '--search-attribute=Tag10="x"')
+        await temporal(cluster, "operator", "search-attribute", "create", *attributes)
+        await temporal(cluster, "workflow", "start", "--type=T", "-t", "q", "-w", "wanted", '--search-attribute=Tag10="x"')
 
         async def is_listed():
-            return "wanted" in await temporal(host, "workflow", "list", "--query", "Tag10 = 'x'")
+            return "wanted" in await temporal(cluster, "workflow", "list", "--query", "Tag10 = 'x'")
 
         await until("the workflow is listed", is_listed)
-        assert "Elasticsearch at" not in host.log.read_text(), host.log.read_text()
+        assert "Elasticsearch at" not in cluster.log.read_text(), cluster.log.read_text()
     finally:
-        host.kill()
+        cluster.kill()
 
 
 def secure(engine):
@@ -66,8 +68,8 @@ async def tls_and_password(engine, binary, folder, port):
         ({"tls": tls | {"serverName": "other"}}, "schema upgrade", "not valid for name"),
         ({"url": {"host": f"127.0.0.1:{port + 99}"}}, "schema upgrade", "cannot reach Elasticsearch at"),
     ]:
-        await is_rejected(binary, configure(folder, port, "visibilityStore", section | change), words, cause)
-    await lists_by_an_eleventh_keyword(binary, configure(folder, port, "visibilityStore", section))
+        await is_rejected(binary, configure(binary, folder, port, "visibilityStore", section | change), words, cause)
+    await lists_by_an_eleventh_keyword(binary, configure(binary, folder, port, "visibilityStore", section))
 
 
 class Gateway(http.server.BaseHTTPRequestHandler):
@@ -102,12 +104,12 @@ async def aws_signing(engine, binary, folder, port):
         gateway.backend = engine.address
         threading.Thread(target=gateway.serve_forever, daemon=True).start()
 
-        def host(secret):
+        def cluster(secret):
             key = {"accessKeyID": "id", "secretAccessKey": secret, "token": "session"}
             signing = {"enabled": True, "region": "eu-west-1", "credentialProvider": "static", "static": key}
             section = {"url": {"host": f"127.0.0.1:{gateway.server_port}"}, "indices": {"visibility": "signed"}}
-            return configure(folder, port, "visibilityStore", section | {"aws-request-signing": signing})
+            return configure(binary, folder, port, "visibilityStore", section | {"aws-request-signing": signing})
 
-        await is_rejected(binary, host("wrong"), "schema upgrade", "wrong signature")
-        await lists_by_an_eleventh_keyword(binary, host("secret"))
+        await is_rejected(binary, cluster("wrong"), "schema upgrade", "wrong signature")
+        await lists_by_an_eleventh_keyword(binary, cluster("secret"))
         gateway.shutdown()

@@ -10,26 +10,28 @@ from temporalio.api.enums.v1 import WorkerDeploymentVersionStatus
 from temporalio.common import PinnedVersioningOverride, WorkerDeploymentVersion
 from temporalio.service import RPCError, RPCStatusCode
 
+from scenarios.harness.client import NAMESPACE, connect
+from scenarios.harness.process import command, succeed
+from scenarios.harness.wait import until
 from scenarios.python.versioned import DEPLOYMENT, Controller, finish, start, worker
-from scenarios.upgrade.servers import NAMESPACE, command, connect, succeed, until
 from scenarios.visibility.test_move import configure
 
 
 @contextlib.asynccontextmanager
-async def cluster(engine, binary, folder, port, index):
+async def running_cluster(engine, binary, folder, port, index):
     folder.mkdir(exist_ok=True)
-    host = configure(folder, port, "visibilityStore", {"url": {"host": engine.address}, "indices": {"visibility": index}})
+    cluster = configure(binary, folder, port, "visibilityStore", {"url": {"host": engine.address}, "indices": {"visibility": index}})
     (folder / "live.yaml").write_text("matching.wv.VersionDrainageStatusVisibilityGracePeriod: [{ value: 0s }]")
     try:
-        await succeed(binary, "schema", "upgrade", "--config", host.config)
-        await host.start(binary)
-        await succeed(binary, "namespace", "register", "-n", NAMESPACE, "--address", host.address)
-        yield host
+        await succeed(binary, "schema", "upgrade", "--config", cluster.config)
+        await cluster.start(binary)
+        await succeed(binary, "namespace", "register", "-n", NAMESPACE, "--address", cluster.address)
+        yield cluster
     except BaseException:
-        print(host.log.read_text()[-3000:] if host.log.exists() else "")
+        print(cluster.log.read_text()[-3000:] if cluster.log.exists() else "")
         raise
     finally:
-        host.kill()
+        cluster.kill()
 
 
 async def block_writes(engine, index, is_blocked):
@@ -40,8 +42,8 @@ async def block_writes(engine, index, is_blocked):
 
 
 async def drainage_waits_for_the_index(engine, binary, folder, port):
-    async with cluster(engine, binary, folder, port, "drainage") as host:
-        client = await connect(host.address)
+    async with running_cluster(engine, binary, folder, port, "drainage") as cluster:
+        client = await connect(cluster.address)
         controller = Controller(client)
 
         async def has_status(name):
@@ -73,14 +75,14 @@ async def drainage_waits_for_the_index(engine, binary, folder, port):
 
 
 async def an_index_has_one_database(engine, binary, folder, port):
-    async with cluster(engine, binary, folder / "first", port, "owned") as host:
-        await host.stop()
+    async with running_cluster(engine, binary, folder / "first", port, "owned") as cluster:
+        await cluster.stop()
         other = folder / "second"
         other.mkdir()
-        second = configure(other, port, "visibilityStore", {"url": {"host": engine.address}, "indices": {"visibility": "owned"}})
+        second = configure(binary, other, port, "visibilityStore", {"url": {"host": engine.address}, "indices": {"visibility": "owned"}})
         started = await command(binary, "server", "--config", second.config)
         assert started.returncode != 0 and "belongs to another database" in started.stdout + started.stderr, started
-        await host.start(binary)
+        await cluster.start(binary)
 
 
 async def a_restore_rebuilds_the_index(engine, binary, folder, port):
@@ -88,26 +90,26 @@ async def a_restore_rebuilds_the_index(engine, binary, folder, port):
         with contextlib.suppress(RPCError):
             return {row.id: row.status.name async for row in client.list_workflows()} == expected
 
-    async with cluster(engine, binary, folder, port, "restored") as host:
-        client = await connect(host.address)
+    async with running_cluster(engine, binary, folder, port, "restored") as cluster:
+        client = await connect(cluster.address)
         await start(client, "Order", "old")
-        await host.stop()
+        await cluster.stop()
         shutil.copy(folder / "west.db", folder / "backup")
         # Each start raises the versions of rows.
         for _ in range(3):
-            await host.start(binary)
-            await host.stop()
-        await host.start(binary)
-        client = await connect(host.address)
+            await cluster.start(binary)
+            await cluster.stop()
+        await cluster.start(binary)
+        client = await connect(cluster.address)
         await client.get_workflow_handle("old").terminate()
         await start(client, "Order", "new")
         await until("both runs are listed", lambda: lists({"old": "TERMINATED", "new": "RUNNING"}))
-        await host.stop()
+        await cluster.stop()
 
         for file in folder.glob("west.db*"):
             file.unlink()
         shutil.copy(folder / "backup", folder / "west.db")
-        await succeed(binary, "schema", "restored", "--config", host.config)
-        await host.start(binary)
-        client = await connect(host.address)
+        await succeed(binary, "schema", "restored", "--config", cluster.config)
+        await cluster.start(binary)
+        client = await connect(cluster.address)
         await until("the restored run is listed", lambda: lists({"old": "RUNNING"}))

@@ -12,6 +12,8 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
 
+from scenarios.harness.wait import block_until
+
 PATIENCE = 30.0
 QUIET = 0.25
 FLAGS = [
@@ -119,16 +121,7 @@ class Browser:
 
     def until(self, condition, what: str, patience: float = PATIENCE):
         """Waits until the condition holds. Elements may be replaced while one looks at them."""
-        end = time.monotonic() + patience
-        while True:
-            try:
-                if value := condition():
-                    return value
-                last = "it does not hold"
-            except WebDriverException as error:
-                last = error.msg
-            assert time.monotonic() < end, f"{what}: {last}"
-            time.sleep(0.1)
+        return block_until(what, condition, seconds=patience, every=0.1, retry_on=(WebDriverException,))
 
     def see(self, *texts: str):
         for text in texts:

@@ -5,7 +5,6 @@ import asyncio
 import contextlib
 import json
 import signal
-import subprocess
 import sys
 import tempfile
 import urllib.request
@@ -18,6 +17,7 @@ from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode
 
+from scenarios.harness.cluster import Cluster
 from scenarios.python.program import run_and_exit
 from scenarios.visibility import engine
 from scenarios.webui import webui
@@ -25,22 +25,23 @@ from scenarios.webui.browser import Browser
 from scenarios.webui.work import until
 
 
-def configuration(folder: Path, port: int, search: str) -> dict[str, Any]:
+def configuration(folder: Path, search: str) -> dict[str, Any]:
     archive = {"state": "enabled", "enableRead": True, "provider": {"filestore": {}}}
     default = {"state": "enabled", "URI": f"file://{folder}/archive"}
-    datastores = {
-        "main": {"sql": {"pluginName": "sqlite", "databaseName": f"{folder}/main.db"}},
-        "search": {"elasticsearch": {"url": {"host": search}, "indices": {"visibility": "webui"}}},
-    }
+    index = {"elasticsearch": {"url": {"host": search}, "indices": {"visibility": "webui"}}}
     return {
-        "persistence": {"numHistoryShards": 4, "defaultStore": "main", "visibilityStore": "search", "datastores": datastores},
-        "services": {
-            role: {"rpc": {"grpcPort": port + number, "membershipPort": port + 4 + number, "bindOnIP": "127.0.0.1"}}
-            for number, role in enumerate(["frontend", "history", "matching", "worker"])
-        },
+        "persistence": {"visibilityStore": "search", "datastores": {"search": index}},
+        "clusterMetadata": None,
+        "dcRedirectionPolicy": None,
         "archival": {"history": archive, "visibility": archive},
         "namespaceDefaults": {"archival": {"history": default, "visibility": default}},
     }
+
+
+async def start_cluster(cluster: Cluster) -> None:
+    await cluster.schema("setup")
+    await cluster.start()
+    await cluster.cli("namespace register --namespace default")
 
 
 async def create_runs(address: str) -> None:
@@ -66,9 +67,9 @@ async def create_runs(address: str) -> None:
             return error.status == RPCStatusCode.NOT_FOUND and listed == ["order-1", "refund-1"]
         return False
 
-    await until(is_archived, "order-0 is archived", 60)
+    await until("order-0 is archived", is_archived, seconds=60)
     await service.delete_workflow_execution(api.DeleteWorkflowExecutionRequest(namespace="default", workflow_execution=run))
-    await until(is_deleted, "order-0 is deleted", 60)
+    await until("order-0 is deleted", is_deleted, seconds=60)
 
 
 def check_pages(ui: webui.Pages, search: str) -> None:
@@ -114,13 +115,13 @@ def main() -> None:
 
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         search = stack.enter_context(engine.running(args.installation.resolve(), args.port + 50)).address
-        address, config = f"127.0.0.1:{args.port}", folder / "config.yaml"
-        config.write_text(json.dumps(configuration(folder, args.port, search)))
-        subprocess.run([meridian, "schema", "setup", "--config", config], check=True)
-        start("search-server", [meridian, "server", "--config", str(config)], "node (started|serves)")
-        subprocess.run([meridian, "namespace", "register", "--namespace", "default", "--address", address], check=True)
-        asyncio.run(create_runs(address))
-        ui = [args.ui or webui.built(folder), "--address", address, "--port", "0"]
+        cluster = Cluster("west", Path(meridian), folder, args.port)
+        cluster.configure(configuration(folder, search))
+        cluster.hosts[0].log = args.out / "search-server.log"
+        stack.callback(cluster.kill)
+        asyncio.run(start_cluster(cluster))
+        asyncio.run(create_runs(cluster.address))
+        ui = [args.ui or webui.built(folder), "--address", cluster.address, "--port", "0"]
         base = start("search-ui", ui, r"http server started on \D*([\d.]+:\d+)")
         browser = stack.enter_context(contextlib.closing(Browser(f"http://{base}", args.out, chromium, driver)))
         check_pages(webui.Pages(browser, None, None), search)

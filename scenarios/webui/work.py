@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 from temporalio.api.enums.v1 import IndexedValueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
@@ -22,18 +23,14 @@ from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
+from scenarios.harness import wait
 from scenarios.webui import orders as o
 from scenarios.python import workflows as w
 
 QUEUE = "orders"
 
 
-async def until(condition, what: str, seconds: float = 20.0):
-    end = asyncio.get_running_loop().time() + seconds
-    while not (value := await condition()):
-        assert asyncio.get_running_loop().time() < end, f"{what} did not come true in {seconds} s"
-        await asyncio.sleep(0.05)
-    return value
+until = partial(wait.until, seconds=20, every=0.05)
 
 
 class Work:
@@ -112,7 +109,7 @@ class Work:
                 if "search attribute" not in str(error):
                     raise
 
-        handle = await until(known, "the search attributes")
+        handle = await until("the search attributes", known)
         self.ids[name] = (name, handle.first_execution_run_id)
         return handle
 
@@ -131,7 +128,7 @@ class Work:
         async def shipped():
             return await order.query(o.Order.is_shipped)
 
-        await until(shipped, "the shipment")
+        await until("the shipment", shipped)
         await order.signal(o.Order.note, "call first")
         assert await order.execute_update(o.Order.add_note, "third floor") == 2
 
@@ -139,7 +136,7 @@ class Work:
             pending = (await payment.describe()).raw_description.pending_activities
             return pending and pending[0].attempt > 1 and pending[0].HasField("last_failure")
 
-        await until(retried, "the second attempt")
+        await until("the second attempt", retried)
 
     async def _endings(self):
         completed = await self.start("completed", w.Hello.run, "Web UI")

@@ -3,14 +3,14 @@
 import contextlib
 import json
 import os
-import socket
-import subprocess
 import sys
 from pathlib import Path
 
 import botocore.session
 
-from scenarios.upgrade.servers import SERVICES, Host, succeed, until
+from scenarios.harness.cluster import Cluster
+from scenarios.harness.process import Processes, accepts_connections, succeed
+from scenarios.harness.wait import until
 
 BUCKET = "archive"
 
@@ -21,7 +21,9 @@ class Rig:
         self.binary = Path(os.environ["MERIDIAN_BIN"]).resolve()
         self.uris = {"file": f"file://{folder}/archive", "s3": f"s3://{BUCKET}/runs", "gs": f"gs://{BUCKET}/runs"}
         self.providers = {"filestore": {"fileMode": "0640", "dirMode": "0750"}}
-        self.processes, self.hosts = [], []
+        self.stack = contextlib.ExitStack()
+        self.processes = Processes(self.stack, folder)
+        self.clusters = []
         for name in [name for name in os.environ if name.startswith(("AWS_", "GOOGLE_", "MINIO_"))]:
             del os.environ[name]
         os.environ.update(
@@ -35,30 +37,20 @@ class Rig:
         return self
 
     def __exit__(self, failure, *_):
-        for host in self.hosts:
-            host.kill()
-        for process in self.processes:
-            process.kill()
-            process.wait()
+        self.stack.close()
         for log in self.folder.glob("*.log") if failure else []:
             print(f"-- {log.name}\n{log.read_text()[-1500:]}")
 
     async def spawn(self, name, port, *line):
         """Starts a server and waits until it listens."""
-        process = self.popen(name, line)
+        process = self.processes.spawn(name, line, os.environ)
 
         async def listens():
             assert process.poll() is None, f"{name} exited"
-            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 1):
-                return True
+            return accepts_connections(port)
 
         await until(f"{name} listens", listens)
         return process
-
-    def popen(self, name, line):
-        with (self.folder / f"{name}.log").open("ab") as log:
-            self.processes.append(subprocess.Popen(line, stdout=log, stderr=log, cwd=self.folder))
-        return self.processes[-1]
 
     async def start_minio(self):
         port = self.port + 50
@@ -86,27 +78,28 @@ class Rig:
         account.write_text(json.dumps({"type": "service_account", "private_key": key, "private_key_id": "1", "client_email": "a@test.invalid"}))
         self.providers["gstorage"] = {"credentialsPath": str(account), "endpoint": f"http://127.0.0.1:{port}"}
 
-    def configure(self, host, state):
+    def configure(self, cluster, state):
         archive = {"state": state, "enableRead": True, "provider": self.providers}
         defaults = {"state": "disabled", "URI": self.uris["file"]}
-        host.config.write_text(json.dumps(json.loads(host.config.read_text()) | {
+        cluster.configure({
             "archival": {"history": archive, "visibility": archive},
             "namespaceDefaults": {"archival": {"history": defaults, "visibility": defaults}},
-            "global": {"metrics": {"prometheus": {"listenAddress": f"127.0.0.1:{host.port + 9}"}}},
-        }))
+        })
 
-    def host(self, cluster, state="enabled"):
-        """Configures a host with the object stores that were started."""
-        store = {"pluginName": "sqlite", "databaseName": f"{self.folder}/{cluster}.db"}
-        self.hosts.append(Host(self.folder, cluster, self.port + 100 * len(self.hosts), store, SERVICES))
-        self.configure(self.hosts[-1], state)
-        return self.hosts[-1]
+    def cluster(self, name, state="enabled"):
+        """Configures a cluster with the object stores that were started."""
+        cluster = Cluster(name, self.binary, self.folder, self.port + 100 * len(self.clusters))
+        self.clusters.append(cluster)
+        self.stack.callback(cluster.kill)
+        cluster.serve_metrics()
+        self.configure(cluster, state)
+        return cluster
 
-    async def start_meridian(self, cluster="west", state="enabled"):
-        host = self.host(cluster, state)
-        await succeed(self.binary, "schema", "setup", "--config", host.config)
-        await host.start(self.binary)
-        return host
+    async def start_meridian(self, name="west", state="enabled"):
+        cluster = self.cluster(name, state)
+        await cluster.schema("setup")
+        await cluster.start()
+        return cluster
 
     def binary_with(self, variables):
         """Returns a script that runs the binary with these environment variables."""

@@ -7,29 +7,30 @@ from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode
 
-from scenarios.upgrade.servers import succeed, until
+from scenarios.harness.process import succeed
+from scenarios.harness.wait import until
 
 
-async def temporal(host, namespace, *arguments):
-    return await succeed("temporal", *arguments, "--address", host.address, "--namespace", namespace)
+async def temporal(cluster, namespace, *arguments):
+    return await succeed("temporal", *arguments, "--address", cluster.address, "--namespace", namespace)
 
 
-async def register(host, namespace, uri, *options):
+async def register(cluster, namespace, uri, *options):
     for kind in ("history", "visibility"):
         options += (f"--{kind}-archival-state", "enabled", f"--{kind}-uri", uri)
-    await temporal(host, namespace, "operator", "namespace", "create", "--retention", "24h", *options)
+    await temporal(cluster, namespace, "operator", "namespace", "create", "--retention", "24h", *options)
 
 
-async def connect(host, namespace):
+async def connect(cluster, namespace):
     """Waits until the server knows the namespace."""
     clients = []
 
     async def knows_namespace():
         with contextlib.suppress(RPCError, RuntimeError):
-            clients.append(await Client.connect(host.address, namespace=namespace))
+            clients.append(await Client.connect(cluster.address, namespace=namespace))
             return await clients[-1].count_workflows()
 
-    await until(f"{host.address} knows {namespace}", knows_namespace)
+    await until(f"{cluster.address} knows {namespace}", knows_namespace)
     return clients[-1]
 
 

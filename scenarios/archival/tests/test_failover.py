@@ -4,15 +4,16 @@ import contextlib
 import functools
 
 from scenarios.archival.tests import runs
-from scenarios.upgrade.servers import command, succeed, until
+from scenarios.harness.pair import Pair
+from scenarios.harness.process import command, succeed
+from scenarios.harness.wait import until
 
 
 async def run(rig):
     await rig.start_minio()
     await rig.start_gcs()
     west, east = await rig.start_meridian("west"), await rig.start_meridian("east", "disabled")
-    for one, other in [(west, east), (east, west)]:
-        await succeed(rig.binary, "cluster", "upsert", "--address", one.address, "--frontend-address", other.address)
+    await Pair(west, east).connect_clusters()
     started, winners = {}, {}
     for name, uri in rig.uris.items():
         await runs.register(west, name, uri, "--global", "--cluster", "west", "--cluster", "east", "--active-cluster", "west")
@@ -48,8 +49,8 @@ async def run(rig):
         await until("only the winner is listed", functools.partial(lists_only, client, winners[name]))
 
 
-async def preflight(rig, host):
-    return (await command(rig.binary, "preflight", "--namespace", "s3", "--to", "east", "--address", host.address, "--output", "json")).stdout
+async def preflight(rig, cluster):
+    return (await command(rig.binary, "preflight", "--namespace", "s3", "--to", "east", "--address", cluster.address, "--output", "json")).stdout
 
 
 async def is_replicated(rig, active, namespace):

@@ -6,34 +6,35 @@ import urllib.request
 from pathlib import Path
 
 from scenarios.archival.tests import runs
-from scenarios.upgrade.servers import command, until
+from scenarios.harness.process import command
+from scenarios.harness.wait import until
 
 RUNS = 40
 
 
 async def run(rig):
     await rig.start_minio()
-    host = await rig.start_meridian()
+    cluster = await rig.start_meridian()
     for name in ("file", "s3"):
-        await runs.register(host, name, rig.uris[name])
+        await runs.register(cluster, name, rig.uris[name])
     rig.minio.kill()
-    await host.stop()
+    await cluster.stop()
     faketime = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-    await host.start(rig.binary_with(f"LD_PRELOAD={faketime} FAKETIME=-2d DONT_FAKE_MONOTONIC=1"))
-    files, s3 = await runs.connect(host, "file"), await runs.connect(host, "s3")
+    await cluster.start(rig.binary_with(f"LD_PRELOAD={faketime} FAKETIME=-2d DONT_FAKE_MONOTONIC=1"))
+    files, s3 = await runs.connect(cluster, "file"), await runs.connect(cluster, "s3")
     started = [await runs.start(s3, f"order-{n}", 0 if n % 8 else 3) for n in range(RUNS)]
     histories = [await runs.close(s3, run) for run in started]
     other = await runs.start(files, "other")
     other_history = await runs.close(files, other)
-    host.kill()
-    await host.start(rig.binary)
+    cluster.kill()
+    await cluster.start(rig.binary)
 
     async def status_warns(expected):
-        status = await command(rig.binary, "replication", "status", "--address", host.address)
+        status = await command(rig.binary, "replication", "status", "--address", cluster.address)
         return ("archival of namespace s3 is failing" in status.stdout) == expected
 
     async def metric_counts():
-        with await asyncio.to_thread(urllib.request.urlopen, f"http://127.0.0.1:{host.port + 9}/metrics") as response:
+        with await asyncio.to_thread(urllib.request.urlopen, f"http://127.0.0.1:{cluster.hosts[0].metrics_port}/metrics") as response:
             return any(b"archival_errors" in line and b'namespace="s3"' in line for line in response)
 
     async def has_more_than(count):
@@ -49,8 +50,8 @@ async def run(rig):
     for victim in ["server", "MinIO"]:
         await until("archival progresses", functools.partial(has_more_than, len(rig.s3_keys())))
         if victim == "server":
-            host.kill()
-            await host.start(rig.binary)
+            cluster.kill()
+            await cluster.start(rig.binary)
         else:
             rig.minio.kill()
             rig.minio.wait()

@@ -19,18 +19,18 @@ TYPES = ["__XLDIR__", "a__XLDIR__/b", "xl.meta"]
 async def run(rig):
     await rig.start_minio()
     await rig.start_gcs()
-    host = await rig.start_meridian()
+    cluster = await rig.start_meridian()
     for namespace, uri in rig.uris.items():
-        await register(host, namespace, uri)
-        await temporal(host, namespace, "operator", "search-attribute", "create", "--name", "Number", "--type", "Int")
-        await reads(host, await runs.connect(host, namespace))
-        await types(await runs.connect(host, namespace))
+        await register(cluster, namespace, uri)
+        await temporal(cluster, namespace, "operator", "search-attribute", "create", "--name", "Number", "--type", "Int")
+        await reads(cluster, await runs.connect(cluster, namespace))
+        await types(await runs.connect(cluster, namespace))
         print(f"  {uri} passed")
     assert len({tuple(key.split("/")[:2]) for key in rig.s3_keys() if not key.startswith("runs/.meridian-probe")}) == 1
-    await settings(rig, host)
+    await settings(rig, cluster)
 
 
-async def reads(host, client):
+async def reads(cluster, client):
     service = client.workflow_service
     for number, workflow_id in enumerate(IDS):
         attributes = TypedSearchAttributes([SearchAttributePair(SearchAttributeKey.for_int("Number"), number)])
@@ -39,10 +39,10 @@ async def reads(host, client):
         describe = api.DescribeWorkflowExecutionRequest(namespace=client.namespace, execution=run)
         live = (await service.describe_workflow_execution(describe)).workflow_execution_info
         await runs.until_listed(client, number + 1)
-        shown = await cli_output(host, client.namespace, run)
+        shown = await cli_output(cluster, client.namespace, run)
         await runs.delete(client, run)
 
-        assert await cli_output(host, client.namespace, run) == shown
+        assert await cli_output(cluster, client.namespace, run) == shown
         assert await runs.history(client, run) == events
         assert await runs.history(client, run, history_event_filter_type="HISTORY_EVENT_FILTER_TYPE_CLOSE_EVENT") == events[-1:]
         reverse = api.GetWorkflowExecutionHistoryReverseRequest(namespace=client.namespace, execution=run)
@@ -63,7 +63,7 @@ async def reads(host, client):
         assert len(await runs.listed(client, query, size=1)) == count, query
     await refused(runs.listed(client, "TaskQueue = 'orders'"), "not archived")
     await refused(runs.history(client, run, next_page_token=b"\0archive{"), "Invalid NextPageToken")
-    assert "large" in await temporal(host, client.namespace, "workflow", "list", "--archived")
+    assert "large" in await temporal(cluster, client.namespace, "workflow", "list", "--archived")
     run.run_id = str(uuid.uuid4())
     await refused(runs.history(client, run), "not found")
 
@@ -75,23 +75,23 @@ async def types(client):
         assert [row.type.name for row in await runs.listed(client, f"WorkflowType = '{kind}'")] == [kind]
 
 
-async def cli_output(host, namespace, run):
+async def cli_output(cluster, namespace, run):
     """The events and the result as the stock CLI prints them."""
-    events, description = [await temporal(host, namespace, "workflow", verb, "-w", run.workflow_id, "-r", run.run_id) for verb in ("show", "describe")]
+    events, description = [await temporal(cluster, namespace, "workflow", verb, "-w", run.workflow_id, "-r", run.run_id) for verb in ("show", "describe")]
     return events, description.split("Results:")[1]
 
 
-async def settings(rig, host):
+async def settings(rig, cluster):
     for uri, cause in {
         "s3://missing/a": "NoSuchBucket", "gs://missing/a": "404", "file://relative": "must be file:///PATH",
-        "s3://archive/../a": "must not contain", f"file://{host.config}/a": "Not a directory",
+        "s3://archive/../a": "must not contain", f"file://{cluster.config}/a": "Not a directory",
     }.items():
-        await refused(register(host, "wrong", uri), cause)
-    await refused(temporal(host, "s3", "operator", "namespace", "update", "--history-uri", "s3://archive/b"), "cannot be changed")
-    await temporal(host, "later", "operator", "namespace", "create")
-    await temporal(host, "later", "operator", "namespace", "update", "--history-archival-state", "enabled")
-    assert rig.uris["file"] in await temporal(host, "later", "operator", "namespace", "describe")
-    await host.stop()
-    await host.start(rig.binary_with("AWS_SECRET_ACCESS_KEY=wrong"))
-    await refused(register(host, "wrong", rig.uris["s3"]), "SignatureDoesNotMatch")
-    await temporal(host, "s3", "operator", "namespace", "update", "--description", "needs no archive")
+        await refused(register(cluster, "wrong", uri), cause)
+    await refused(temporal(cluster, "s3", "operator", "namespace", "update", "--history-uri", "s3://archive/b"), "cannot be changed")
+    await temporal(cluster, "later", "operator", "namespace", "create")
+    await temporal(cluster, "later", "operator", "namespace", "update", "--history-archival-state", "enabled")
+    assert rig.uris["file"] in await temporal(cluster, "later", "operator", "namespace", "describe")
+    await cluster.stop()
+    await cluster.start(rig.binary_with("AWS_SECRET_ACCESS_KEY=wrong"))
+    await refused(register(cluster, "wrong", rig.uris["s3"]), "SignatureDoesNotMatch")
+    await temporal(cluster, "s3", "operator", "namespace", "update", "--description", "needs no archive")

@@ -5,6 +5,7 @@ import json
 import os
 import sqlite3
 import uuid
+from pathlib import Path
 
 from scenarios.archival.tests import runs
 
@@ -12,28 +13,27 @@ PROVIDERS = ["file", "s3"]
 SETTINGS = {"history.archivalProcessorArchiveDelay": "0s", "frontend.enableServerVersionCheck": False, "frontend.namespaceRPS.visibility": 1000}
 
 
-async def start_temporal(rig, host):
-    config = json.loads(host.config.read_text())
-    config["log"]["level"] = "error"
-    config["persistence"]["visibilityStore"] = "main"
-    config["persistence"]["datastores"]["main"]["sql"] |= {
-        "connectAddr": "localhost", "connectProtocol": "tcp", "connectAttributes": {"setup": "true", "journal_mode": "wal"},
-    }
-    config["clusterMetadata"]["masterClusterName"] = "east"
-    config["dynamicConfigClient"] = {"filepath": "live.yaml", "pollInterval": "10s"}
-    (rig.folder / "live.yaml").write_text(json.dumps({key: [{"value": value}] for key, value in SETTINGS.items()}))
-    host.config.write_text(json.dumps(config))
-    host.process = await rig.spawn("temporal", host.port, os.environ["TEMPORAL_SERVER"], "-config", host.config)
-    await runs.connect(host, "temporal-system")
+async def start_temporal(cluster):
+    sql = {"connectAddr": "localhost", "connectProtocol": "tcp", "connectAttributes": {"setup": "true", "journal_mode": "wal"}}
+    cluster.is_temporal = True
+    cluster.write_settings(SETTINGS)
+    cluster.configure({
+        "log": {"level": "error"},
+        "persistence": {"visibilityStore": "default", "datastores": {"default": {"sql": sql}}},
+        "clusterMetadata": {"masterClusterName": "east"},
+        "dynamicConfigClient": {"pollInterval": "10s"},
+    })
+    await cluster.start(Path(os.environ["TEMPORAL_SERVER"]))
+    await runs.connect(cluster, "temporal-system")
 
 
 async def run(rig):
     await rig.start_minio()
-    ours, theirs = await rig.start_meridian(), rig.host("east")
-    await start_temporal(rig, theirs)
+    ours, theirs = await rig.start_meridian(), rig.cluster("east")
+    await start_temporal(theirs)
     for name in PROVIDERS:
-        for host in (ours, theirs):
-            await runs.register(host, name, rig.uris[name])
+        for cluster in (ours, theirs):
+            await runs.register(cluster, name, rig.uris[name])
     theirs.kill()
     # Replication would also give both the same ids, but then each server could be reading its own copy of a run.
     with contextlib.closing(sqlite3.connect(rig.folder / "east.db")) as database, database:
@@ -42,10 +42,10 @@ async def run(rig):
             old, data = database.execute("SELECT id, data FROM namespaces WHERE name = ?", [name]).fetchone()
             data = data.replace(str(uuid.UUID(bytes=old)).encode(), new.encode())
             database.execute("UPDATE namespaces SET id = ?, data = ? WHERE name = ?", [uuid.UUID(new).bytes, data, name])
-    await start_temporal(rig, theirs)
+    await start_temporal(theirs)
 
     for name in PROVIDERS:
-        clients = [await runs.connect(host, name) for host in (ours, theirs)]
+        clients = [await runs.connect(cluster, name) for cluster in (ours, theirs)]
         for number, (writer, reader) in enumerate([clients, clients[::-1]]):
             # FarmHash treats short and long ids differently, and Meridian hashes the longest in S3 names.
             longest = "/".join([f"{number}" * 200] * 4)

@@ -11,7 +11,7 @@ from typing import Any, Literal
 from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
 
-from scenarios.upgrade.servers import until
+from scenarios.harness.wait import until
 
 from .deployment import APPLICATION, SITES, Deployment, Site, peer_of
 from .faults import FAULTS, Scope, Target

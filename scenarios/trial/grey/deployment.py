@@ -13,14 +13,10 @@ from typing import Any
 
 from temporalio.client import Client
 
-from scenarios.frozen.stores import postgres_server
-from scenarios.upgrade.servers import (
-    NAMESPACE,
-    TIMEOUT,
-    command,
-    succeed,
-    until,
-)
+from scenarios.harness.client import NAMESPACE
+from scenarios.harness.postgres import postgres_server
+from scenarios.harness.process import Processes, command, stop, succeed
+from scenarios.harness.wait import until
 
 from .network import Network, both_ways
 from .worker import connect
@@ -61,7 +57,7 @@ class Deployment:
         self.binary = binary
         self.folder = folder
         self.pair = folder / "pair"
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.processes = Processes(stack, folder)
         west, east = (site.machines for site in SITES)
         self.network = Network(stack, APPLICATION, [*west, *east, WITNESS])
         for one, other in ((west, east), (west | east, frozenset([WITNESS]))):
@@ -104,16 +100,11 @@ class Deployment:
         await until(f"{host} is ready", lambda: self.is_ready(host))
 
     async def stop_host(self, host: str) -> None:
-        process = self.processes.pop(host)
-        process.terminate()
-        if await asyncio.to_thread(process.wait, TIMEOUT) != 0:
-            raise RuntimeError(f"{host} exited with {process.returncode} after SIGTERM; see {host}.log")
+        await asyncio.to_thread(stop, self.processes.pop(host))
 
     async def is_ready(self, host: str) -> bool:
         """Raises if any process has exited."""
-        for name, process in self.processes.items():
-            if process.poll() is not None:
-                raise RuntimeError(f"{name} exited with {process.returncode}; see {name}.log")
+        self.processes.require_running()
         try:
             (await asyncio.to_thread(urllib.request.urlopen, f"http://{host}:9090/health/ready", timeout=2)).close()
         except OSError:
@@ -179,8 +170,6 @@ class Deployment:
         self._spawn(f"haproxy-{site.name}", site.balancer, ["haproxy", "-f", HERE / "frontends.cfg"], home, hosts)
 
     def _spawn(self, name: str, machine: str, line: Sequence[str | Path], home: Path, variables: Mapping[str, str] | None = None) -> None:
-        env = {key: os.environ[key] for key in ("PATH", "RUST_LOG") if key in os.environ} | dict(variables or {})
-        with (self.folder / f"{name}.log").open("ab") as log, self.network.on(machine):
-            process = self.processes[name] = subprocess.Popen(line, cwd=home, env=env, stdout=log, stderr=log)
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
+        log_filter = {"RUST_LOG": os.environ["RUST_LOG"]} if "RUST_LOG" in os.environ else {}
+        with self.network.on(machine):
+            self.processes.spawn(name, line, {**log_filter, **(variables or {})}, cwd=home)

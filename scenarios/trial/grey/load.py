@@ -12,7 +12,7 @@ from temporalio.api.history.v1 import HistoryEvent
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from scenarios.upgrade.servers import TIMEOUT
+from scenarios.harness.wait import TIMEOUT
 
 from .worker import TASK_QUEUE, Tally
 from .writes import Write

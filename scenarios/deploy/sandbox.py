@@ -7,12 +7,16 @@ import json
 import os
 import subprocess
 import tempfile
-import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
+
+from scenarios.harness import process
+from scenarios.harness.process import Processes
+from scenarios.harness.wait import block_until
 
 ROOT = Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
@@ -39,21 +43,12 @@ def get(url: str) -> str:
 
 def wait_for(what: str, poll: Callable[[], T]) -> T:
     """Polls until the result is true. A failed command or connection counts as false."""
-    deadline, last = time.monotonic() + 150, None
-    while time.monotonic() < deadline:
-        try:
-            if result := poll():
-                print(f"ok: {what}")
-                return result
-        except (AssertionError, OSError) as error:
-            last = error
-        time.sleep(1)
-    raise TimeoutError(f"waited for {what}; last error: {last}; logs are in {LOGS}")
+    result = block_until(what, poll, seconds=150, every=1, retry_on=(AssertionError, OSError))
+    print(f"ok: {what}")
+    return result
 
 
-def stop(process: subprocess.Popen[bytes]) -> None:
-    process.terminate()
-    assert process.wait(60) == 0, f"{process.args!r} exited with {process.returncode}"
+stop = partial(process.stop, seconds=60)
 
 
 def run_workflows(address: str, namespace: str = "default") -> None:
@@ -76,14 +71,10 @@ class Sandbox:
     def __init__(self, stack: ExitStack) -> None:
         self.stack = stack
         self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        self.processes = Processes(stack, LOGS)
 
     def start(self, name: str, *command: object, env: dict[str, str] | None = None) -> subprocess.Popen[bytes]:
-        with (LOGS / f"{name}.log").open("ab") as log:
-            variables = {"PATH": os.environ["PATH"], **(env or {})}
-            process = subprocess.Popen([str(word) for word in command], cwd=self.folder, env=variables, stdout=log, stderr=log)
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
-        return process
+        return self.processes.spawn(name, command, env, cwd=self.folder)
 
     def write(self, name: str, content: Any) -> Path:
         """Writes text as it is, and anything else as JSON."""

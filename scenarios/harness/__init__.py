@@ -1,0 +1,1 @@
+"""Starts clusters, databases and other processes for every suite. It imports no suite."""
