@@ -133,6 +133,7 @@ impl Senders {
             settings: self.0.settings.clone(),
             clusters: self.0.clusters.clone(),
             meters: self.0.meters.clone(),
+            beat: self.0.tasks.beat(),
             batch_timer: self.0.batch_timer.clone(),
             collection: self.0.collection.clone(),
             lanes: lane::Lane::all(&self.0.settings),

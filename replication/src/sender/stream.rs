@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
-use cluster_runtime::{Settings, SharedClock, retry};
+use cluster_runtime::{Beat, Settings, SharedClock, retry};
 use cluster_shard::{QueuedTask, reader_name};
 use futures::{
     future::{join_all, select_all},
@@ -66,6 +66,7 @@ pub(super) struct SendStream {
     pub settings: Settings,
     pub clusters: Clusters,
     pub meters: Sending,
+    pub beat: Beat,
     pub batch_timer: Arc<BatchTimer>,
     pub collection: Arc<Collection>,
     pub lanes: Vec<Lane>,
@@ -89,9 +90,13 @@ struct Sent<'a> {
 
 impl Sent<'_> {
     /// When the next mark is due if no task comes before.
-    fn next_mark(&self, silence: Duration) -> Instant {
-        let is_reported = self.reported == Some(self.end);
-        self.at + if is_reported { silence } else { MARK_EVERY }
+    fn next_mark(&self, beat: Beat, silence: Duration) -> Instant {
+        if self.reported == Some(self.end) {
+            // The keep-alives of all streams share messages, and so do their acknowledgements.
+            beat.next(silence).min(self.at + silence)
+        } else {
+            self.at + MARK_EVERY
+        }
     }
 }
 
@@ -221,7 +226,7 @@ impl SendStream {
             return end;
         }
         loop {
-            let due = sent.next_mark(self.settings.get(&IDLE_MESSAGE_EVERY));
+            let due = sent.next_mark(self.beat, self.settings.get(&IDLE_MESSAGE_EVERY));
             // What always comes to an end goes first, so that a queue which grows all the time holds up neither.
             tokio::select! {
                 biased;

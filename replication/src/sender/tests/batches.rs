@@ -90,3 +90,15 @@ async fn a_task_does_not_wait_for_the_rate_limit_of_later_ones() {
     assert!(client.next().await.0.len() < 5);
     assert_eq!(began.elapsed(), Duration::ZERO);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_time_of_a_keep_alive_does_not_depend_on_the_stream() {
+    let began = Instant::now();
+    let world = World::new(1).await;
+    sleep(Duration::from_secs(17)).await;
+    let mut client = idle_stream(&world, false).await;
+    for second in [60, 120] {
+        assert_eq!(client.next().await, (vec![], 1));
+        assert_eq!(began.elapsed().as_secs(), second);
+    }
+}
