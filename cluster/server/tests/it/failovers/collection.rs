@@ -1,25 +1,51 @@
 //! Moves of a namespace whose standby collects the batches of its runs.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
 use scenarios_sim::test_env::{link, simulate};
+use schema_store::{
+    memory::MemoryStore,
+    observed::{Failure, Fate, Observer, Part, observed},
+};
 use tokio::time::sleep;
 
 use super::*;
+use crate::cluster::start_configured_on;
 
 /// Long enough for a task to reach the standby, and much shorter than the window.
 const SENT: Duration = Duration::from_millis(50);
 
+struct SlowCommits;
+
+impl Observer for SlowCommits {
+    fn called(&self, _: Part, _: &'static str, _: Duration, _: Option<Failure>) {}
+
+    fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
+        let commit = Box::pin(async {
+            sleep(Duration::from_millis(5)).await;
+            Fate::Done
+        });
+        (operation == "UpdateWorkflowExecution").then_some(commit)
+    }
+}
+
+/// East applies one task of each stream at a time, so storing all that it has collected takes a while.
 async fn clusters() -> (Cluster, Cluster, TempDir) {
     simulate();
     let folder = tempfile::tempdir().unwrap();
     let values = [
         ("history.replicationCollectionMinRate", "0"),
         ("history.replicationCollectionWindow", "1s"),
+        ("history.ReplicationProcessorSchedulerWorkerCount", "1"),
     ];
     let west = start_with_worker("west", |c| c.dynamic = settings(folder.path(), &values)).await;
-    let east = start_with_worker("east", |_| ()).await;
+    let store = observed(MemoryStore::new().store(), Arc::new(SlowCommits));
+    let east = start_configured_on("east", store, |c| {
+        c.dynamic = settings(folder.path(), &values)
+    })
+    .await;
     west.connect(&east).await;
     (west, east, folder)
 }
@@ -76,7 +102,7 @@ async fn the_first_write_after_a_forced_failover_finds_the_collected_events() {
     replicate(&west).await;
     for n in 0..300 {
         start_workflow(&west, "orders", &n.to_string()).await;
-        sleep(Duration::from_millis(2)).await;
+        sleep(Duration::from_millis(10)).await;
     }
     sleep(SENT).await;
     assert!(east.runs().await.len() < 250);
