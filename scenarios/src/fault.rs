@@ -178,8 +178,9 @@ impl Hands<'_> {
                 let world = self.world.cluster_mut(cluster)?;
                 let killed = world.kill(service.as_deref(), *count).await;
                 world.is_struck = true;
+                // After an injected crash, no process can start while the drill makes its store fail.
                 anyhow::ensure!(
-                    !killed.is_empty(),
+                    !killed.is_empty() || world.is_hurt,
                     "no running process of {cluster} to kill"
                 );
                 self.timeline.mark(
