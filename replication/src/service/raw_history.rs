@@ -1,5 +1,6 @@
 //! Raw history: batches as they were written, for peers that lack them. NOT_FOUND is said only of runs that
-//! are known to be gone, since a peer deletes its copy on that word.
+//! are known to be gone, since a Temporal peer deletes its copy on that word. A Meridian peer that fills a gap
+//! only skips its task, so it also gets NOT_FOUND for a branch that a deletion has erased.
 
 use cluster_core::{MutableState, VersionHistories, VersionItem};
 use cluster_shard::Shard;
@@ -28,7 +29,7 @@ use tonic::Status;
 use super::{ReplicationHost, checkpoints, run_key};
 use crate::{
     apply::status,
-    range::{Bounds, Range},
+    range::{Bounds, Range, Unknown},
 };
 
 /// Batches in one page, whatever is asked for.
@@ -124,7 +125,7 @@ impl ReplicationHost {
     async fn raw_page(
         &self,
         key: &RunKey,
-        resolve: impl Fn(&VersionHistories) -> Result<Range, crate::range::Unknown> + Send,
+        resolve: impl Fn(&VersionHistories) -> Result<Range, Unknown> + Send,
         digests: Digests,
         page_size: i32,
         token: &[u8],
@@ -144,7 +145,22 @@ impl ReplicationHost {
             _ => shard.read_stored(key, look).await,
         };
         let (versions, run_state) = found.map_err(status::read)?;
-        let range = resolve(&versions).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let range = resolve(&versions);
+        // Another cluster can resend a deleted run without this cluster's branch. Only a Meridian
+        // peer asks for digests.
+        if let Err(Unknown::End(end)) = &range
+            && digests != Digests::None
+            && Some(end.version)
+                <= shard
+                    .deleted_under(&key.run_id)
+                    .await
+                    .map_err(status::shard)?
+        {
+            return Err(Status::not_found(
+                "the events were deleted with an earlier copy of the run",
+            ));
+        }
+        let range = range.map_err(|e| Status::invalid_argument(e.to_string()))?;
         let history = &versions.histories[range.branch];
         let from = start_of(token, key, &history.branch.branch_id, range)?;
         let read = shard

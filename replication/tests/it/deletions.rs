@@ -1,7 +1,7 @@
 //! Deletions that cross failovers.
 
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
-use proto_replication::meridian::replication::v1::ApplyRequest;
+use proto_replication::meridian::replication::v1::{ApplyRequest, Outcome};
 use replication_peer::{ledger::LedgerStore, wire::ErasedEvents};
 
 use crate::{
@@ -34,6 +34,36 @@ async fn an_active_cluster_reports_the_erased_events_of_a_run_that_came_back() {
     // This task would tell east to fetch events that no cluster has.
     let notice = ReplicationTaskType::VerifyVersionedTransitionTask;
     assert!(!types.contains(&notice), "{types:?}");
+}
+
+#[tokio::test]
+async fn a_task_is_skipped_if_a_deletion_has_erased_the_events_before_it() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    // More than a sender joins into one task.
+    for n in 0..20 {
+        west.signal("wf", RUN, &n.to_string()).await;
+    }
+    let after_gap = Stream::all(west, east).await.pop();
+    let shard = west.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+
+    world.fail_over("east", 2);
+    east.signal("wf", RUN, "kept").await;
+    deliver(east, west).await;
+    assert!(west.read("wf", RUN, |_| ()).await.is_some());
+
+    let request = ApplyRequest {
+        shard_id: 1,
+        source_cluster: "west".into(),
+        task: after_gap,
+        ..Default::default()
+    };
+    let response = east.client.apply(request).await.unwrap();
+    assert_eq!(response.outcome(), Outcome::Skipped);
+    assert!(east.read("wf", RUN, |_| ()).await.is_some());
 }
 
 #[tokio::test]
