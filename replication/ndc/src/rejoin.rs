@@ -68,7 +68,7 @@ pub enum Class {
 pub enum Fate {
     /// The event is reapplied.
     DeliveredAgain,
-    /// That depends on which events travel together.
+    /// That depends on which events travel together, or on when a schedule was last changed.
     PerhapsDeliveredAgain,
 }
 
@@ -310,12 +310,20 @@ impl Receiver {
         let admitted = events.iter().filter(|event| relation.admits(event));
         let reopens = !self.is_reset && self.target.is_reset_for(admitted.clone());
         self.is_reset |= reopens;
+        let is_schedule = source
+            .workflow_id
+            .starts_with(proto_messages::schedule::ID_PREFIX);
         let again = admitted.filter_map(|event| {
             let request = Request::of(event)?;
+            let mut fate = self.take(&request)?;
+            // A later change supersedes the deletion, and a run's description does not show one.
+            if is_schedule && request == Request::Termination {
+                fate = Fate::PerhapsDeliveredAgain;
+            }
             Some(Again {
                 event_id: event.event_id,
                 what: request.name(),
-                fate: self.take(&request)?,
+                fate,
             })
         });
         Received {

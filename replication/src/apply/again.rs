@@ -10,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use cluster_core::{
-    Durability, EventBatch, MutableState, NonHistoryState, Refusal, Transition, request::Reapply,
+    Durability, EventBatch, MutableState, NonHistoryState, Refusal, Transition,
+    component::schedule::is_superseded_deletion, request::Reapply,
 };
 use cluster_shard::{Shard, Txn};
 use proto_ids::{
@@ -289,6 +290,9 @@ pub(super) async fn pick(
     });
     if let Some(target) = txn.peek(current).await? {
         leave_out_early_callbacks(&mut picked.events, target);
+        picked
+            .events
+            .retain(|event| !is_superseded_deletion(target, event));
     }
     Ok((!picked.is_empty()).then_some(picked))
 }

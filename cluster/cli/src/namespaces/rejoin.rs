@@ -215,7 +215,7 @@ fn text(plan: &Plan) -> Vec<String> {
     for (count, what) in [
         (
             totals.perhaps_delivered_again,
-            "events are reapplied only if they arrive after a signal has reopened their workflow",
+            "events are reapplied only if they arrive after a signal has reopened their workflow, or delete a schedule that has not changed since",
         ),
         (
             totals.buffered,

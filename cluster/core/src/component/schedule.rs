@@ -18,7 +18,7 @@ mod view;
 pub(crate) use self::reapply::reapply_signal;
 pub use self::{
     action::ScheduleActions,
-    reapply::{drop_finished_actions, requests_actions},
+    reapply::{drop_finished_actions, is_superseded_deletion, requests_actions},
     request::{PatchSchedule, ReportActions, UpdateSchedule},
     state::OwnSchedule,
 };

@@ -1,4 +1,4 @@
-//! Reapplication of the updates and patches that a schedule accepted on a losing branch.
+//! Reapplication of the updates, patches and deletions that a schedule accepted on a losing branch.
 
 use proto_ids::{
     Timestamp,
@@ -22,7 +22,7 @@ use super::{
     state,
 };
 use crate::{
-    Refusal,
+    MutableState, Refusal,
     component::marker,
     decision::Decision,
     event::{Attributes, event_time},
@@ -62,6 +62,18 @@ pub(crate) fn reapply_signal(
         Some(updated) => replace_properties(decision, updated.memo, updated.search_attributes),
         None => Ok(()),
     }
+}
+
+/// Whether a losing event deletes the schedule `run`, which a client has updated, paused or unpaused
+/// since. The later request wins, as it does between two updates.
+pub fn is_superseded_deletion(run: &MutableState, event: &HistoryEvent) -> bool {
+    let is_deletion = matches!(
+        event.attributes,
+        Some(Attributes::WorkflowExecutionTerminatedEventAttributes(_))
+    );
+    // Each of those requests sets whether the schedule is paused.
+    let changed_at = run.schedule.as_deref().map(|schedule| schedule.paused_at);
+    is_deletion && changed_at.is_some_and(|at| event_time(event).nanos() < at)
 }
 
 /// Whether the event is a schedule's patch with a trigger or a backfill.

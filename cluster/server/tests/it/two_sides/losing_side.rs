@@ -112,6 +112,17 @@ impl Cluster {
         self.workflows().update_schedule(request).await.unwrap();
     }
 
+    /// Writes an event that changes nothing.
+    async fn fork_schedule(&self, id: &str) {
+        let request = api::PatchScheduleRequest {
+            namespace: "orders".into(),
+            schedule_id: id.into(),
+            patch: Some(Default::default()),
+            ..Default::default()
+        };
+        self.workflows().patch_schedule(request).await.unwrap();
+    }
+
     async fn delete_schedule(&self, id: &str) {
         let request = api::DeleteScheduleRequest {
             namespace: "orders".into(),
@@ -235,19 +246,42 @@ async fn a_reapplied_schedule_update_brings_its_memo_unless_a_later_update_exist
     }
     take_over(&east, &west).await;
     east.update_schedule("overtaken", "East").await;
-    let fork = api::PatchScheduleRequest {
-        namespace: "orders".into(),
-        schedule_id: "latest".into(),
-        patch: Some(Default::default()),
-        ..Default::default()
-    };
-    east.workflows().patch_schedule(fork).await.unwrap();
+    east.fork_schedule("latest").await;
     heal(&west, &east).await;
     for cluster in [&east, &west] {
         for (id, last) in [("latest", "West"), ("overtaken", "East")] {
             let expected = Some((last.into(), vec![last.into()]));
             assert_eq!(cluster.schedule(id).await, expected, "{id}");
         }
+    }
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_losing_deletion_of_a_schedule_is_reapplied_unless_a_later_update_exists() {
+    simulate();
+    let (west, east) = replicating().await;
+    for id in ["overtaken", "replaced", "latest"] {
+        west.create_schedule(id, "Old").await;
+        until("east has it", async || east.schedule(id).await.is_some()).await;
+    }
+    cut(&west, &east).await;
+    west.update_schedule("latest", "West").await;
+    for id in ["overtaken", "replaced", "latest"] {
+        west.delete_schedule(id).await;
+    }
+    west.create_schedule("replaced", "West").await;
+    take_over(&east, &west).await;
+    for id in ["overtaken", "replaced"] {
+        east.update_schedule(id, "East").await;
+    }
+    east.fork_schedule("latest").await;
+    heal(&west, &east).await;
+    for cluster in [&east, &west] {
+        let updated = Some(("East".into(), vec!["East".into()]));
+        assert_eq!(cluster.schedule("overtaken").await, updated);
+        assert_eq!(cluster.schedule("replaced").await, updated);
+        assert_eq!(cluster.schedule("latest").await, None);
     }
     stop([west, east]).await;
 }
