@@ -33,6 +33,7 @@ mod reconnects;
 mod settings;
 mod stream;
 mod transport;
+mod unstored;
 
 pub use context::{PullStatus, PullerDeps};
 pub use dead_letters::RETRY_EVERY;
@@ -46,6 +47,7 @@ pub use settings::{
 use dead_letters::DeadLetterRetry;
 use reconnects::Reconnects;
 use transport::Transport;
+use unstored::Unstored;
 
 /// How often wanted and actual streams are compared, without a reason to.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
@@ -263,11 +265,15 @@ impl Pullers {
         let span = tracing::info_span!("pull", remote_cluster = %wanted.cluster,
             shard = %wanted.key.client.shard, remote_shard = %wanted.key.server.shard);
         let pulling = async move {
+            let mut unstored = Unstored::new(&stream);
             tokio::select! {
                 biased;
                 () = cancelled.cancelled() => {}
-                () = keep_open(stream, reconnects) => {}
+                () = keep_open(&stream, &mut unstored, reconnects) => {}
             }
+            // The stream's next owner cannot get these tasks from a sender that has died.
+            let _ =
+                tokio::time::timeout(connection::DRAINS_WITHIN, unstored.store_collected()).await;
         };
         let tasks = &self.0.deps.tasks;
         let task = tasks.spawn(TaskKind::Stream, name, pulling.instrument(span));
@@ -280,13 +286,17 @@ impl Pullers {
 }
 
 /// Opens the stream again and again.
-async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
+async fn keep_open<'a>(
+    stream: &'a stream::PullStream,
+    unstored: &mut Unstored<'a>,
+    reconnects: Reconnects,
+) {
     let mut pauses = RECONNECT.pauses();
     let (mut refused, mut saved) = (0_u32, None);
     loop {
         let begun = Instant::now();
         let synchronous = stream.deps.registry.synchronous();
-        let ended = stream.run().await;
+        let ended = stream.run(unstored).await;
         let was_connected = {
             let mut status = stream.status.lock();
             status.last_error = Some(ended.to_string());
@@ -304,9 +314,8 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
             reconnects.refused(cluster, refused, &reason);
         }
         let last_task = stream.last_task.lock().clone();
-        saved = last_task
-            .save(&stream.deps.remotes, &stream.key, saved)
-            .await;
+        let saving = last_task.save(&stream.deps.remotes, &stream.key, saved);
+        saved = unstored.store_during(saving).await;
         // A peer that returns changes the phase of its synchronous namespaces, and a switchover to it
         // can follow within a second. Its writes then wait for this stream, so the backoff ends early.
         let registry = &stream.deps.registry;
@@ -322,7 +331,7 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
             .next_pause()
             .saturating_sub(lasted)
             .max(RECONNECT_MIN);
-        let _ = tokio::time::timeout(pause, is_needed).await;
+        let _ = tokio::time::timeout(pause, unstored.store_during(is_needed)).await;
     }
 }
 

@@ -28,18 +28,17 @@ use tonic::{Status, metadata::MetadataMap};
 
 use super::{
     Lanes,
-    applying::Applying,
-    collecting::Collecting,
     confirmations::{Confirmations, Urgency},
     received,
     settings::{LIFETIME, OUTSTANDING_MAX},
     stream::{Ended, PullStream, Waiting},
     transport::{Messages, Opened, Options},
+    unstored::Unstored,
 };
 use crate::{sender, watermark::Reception};
 
 /// How long a connection that is given up waits for its tasks, and then for the sender's end.
-const DRAINS_WITHIN: Duration = Duration::from_secs(3);
+pub(super) const DRAINS_WITHIN: Duration = Duration::from_secs(3);
 /// Progress is acknowledged at once, but not more often than this.
 const PROMPT_ACK_EVERY: Duration = Duration::from_millis(20);
 /// Periods between two acknowledgements while no task waits. Senders wait for ten, and hundreds of streams are idle.
@@ -48,11 +47,10 @@ const IDLE_ACK_PERIODS: u32 = 4;
 const MISSED_MESSAGES_MAX: u32 = 3;
 
 /// One connection's state.
-pub(super) struct Connection<'a> {
+struct Connection<'a, 'b> {
     stream: &'a PullStream,
     lanes: Lanes,
-    collecting: Collecting,
-    applying: Applying<'a>,
+    unstored: &'b mut Unstored<'a>,
     confirmations: Confirmations<'a>,
     /// Boxed, because even an idle channel has room for 32 messages.
     acks: mpsc::Sender<Box<StreamWorkflowReplicationMessagesRequest>>,
@@ -63,8 +61,8 @@ pub(super) struct Connection<'a> {
 
 impl PullStream {
     /// Opens the stream and works until it ends.
-    pub async fn run(&self) -> Ended {
-        match self.connect_and_work().await {
+    pub async fn run<'a>(&'a self, unstored: &mut Unstored<'a>) -> Ended {
+        match self.connect_and_work(unstored).await {
             Ok(never) => match never {},
             Err(ended) => {
                 if matches!(ended, Ended::Silent) {
@@ -76,36 +74,53 @@ impl PullStream {
         }
     }
 
-    async fn connect_and_work(&self) -> Result<std::convert::Infallible, Ended> {
+    async fn connect_and_work<'a>(
+        &'a self,
+        unstored: &mut Unstored<'a>,
+    ) -> Result<std::convert::Infallible, Ended> {
         let (acks, outbound) = mpsc::channel(8);
         let options = Options::current(&self.deps, &self.cluster);
+        let Opened {
+            messages, driver, ..
+        } = unstored
+            .store_during(self.connect(options, outbound))
+            .await?;
+        unstored.clear();
+        let rejected = Box::pin(tally::until_rejected(&self.deps.remotes, &self.cluster));
+        tokio::select! {
+            biased;
+            doubt = rejected => {
+                unstored.clear();
+                Err(Status::from(doubt).into())
+            }
+            ended = Connection::new(self, unstored, acks).work(messages, options) => Err(ended),
+            never = driver => match never {},
+        }
+    }
+
+    /// Opens a connection to a sender that still has every unacknowledged task.
+    async fn connect(
+        &self,
+        options: Options,
+        outbound: mpsc::Receiver<Box<StreamWorkflowReplicationMessagesRequest>>,
+    ) -> Result<Opened, Ended> {
         let mut headers = MetadataMap::new();
         self.last_task.lock().to_headers(&mut headers);
         let ends = (&self.cluster, &self.key);
         let opening = (self.transport).open(&self.deps, ends, options, headers, outbound);
         let opened = tokio::time::timeout(self.silence_max(), Box::pin(opening)).await;
-        let Opened {
-            headers,
-            messages,
-            driver,
-        } = opened.map_err(|_| Ended::Silent)??;
+        let opened = opened.map_err(|_| Ended::Silent)??;
         // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
         let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
         admitted.await.map_err(Status::from)?;
-        self.last_task.lock().connect(&headers);
+        self.last_task.lock().connect(&opened.headers);
         let last_task = self.last_task.lock().clone();
         if let Some(stored) = Box::pin(last_task.load(&self.deps.remotes, &self.key)).await? {
             // The sender must check this task before an acknowledgement lets it trim.
             self.last_task.lock().receive(stored);
             return Err(Ended::Recycled);
         }
-        let rejected = Box::pin(tally::until_rejected(&self.deps.remotes, &self.cluster));
-        tokio::select! {
-            biased;
-            doubt = rejected => Err(Status::from(doubt).into()),
-            ended = Connection::new(self, acks).work(messages, options) => ended,
-            never = driver => match never {},
-        }
+        Ok(opened)
     }
 
     fn silence_max(&self) -> Duration {
@@ -113,16 +128,16 @@ impl PullStream {
     }
 }
 
-impl<'a> Connection<'a> {
-    pub fn new(
+impl<'a, 'b> Connection<'a, 'b> {
+    fn new(
         stream: &'a PullStream,
+        unstored: &'b mut Unstored<'a>,
         acks: mpsc::Sender<Box<StreamWorkflowReplicationMessagesRequest>>,
     ) -> Self {
         Self {
             stream,
             lanes: Lanes::default(),
-            collecting: Collecting::default(),
-            applying: Applying::new(stream),
+            unstored,
             confirmations: Confirmations::new(stream),
             acks,
             acked: None,
@@ -131,22 +146,11 @@ impl<'a> Connection<'a> {
         }
     }
 
-    pub async fn work(
-        mut self,
-        mut messages: Messages,
-        options: Options,
-    ) -> Result<std::convert::Infallible, Ended> {
-        let Err(ended) = self.pull(&mut messages, options).await;
-        self.collecting.release_all(&mut self.applying);
-        if matches!(ended, Ended::Recycled) {
-            return Err(Box::pin(self.recycle(messages)).await);
+    async fn work(mut self, mut messages: Messages, options: Options) -> Ended {
+        match self.pull(&mut messages, options).await {
+            Err(Ended::Recycled) => Box::pin(self.recycle(messages)).await,
+            Err(ended) => ended,
         }
-        // The sender may have died, and then these tasks are the only copy of their events.
-        let store_collected = async {
-            while self.applying.has_collected() && self.applying.next_done().await.is_some() {}
-        };
-        let _ = tokio::time::timeout(DRAINS_WITHIN, store_collected).await;
-        Err(ended)
     }
 
     async fn pull(
@@ -169,7 +173,7 @@ impl<'a> Connection<'a> {
             }
             let has_room = self.lanes.has_room(settings.get(&OUTSTANDING_MAX));
             if !has_room {
-                self.collecting.release_all(&mut self.applying);
+                self.unstored.release_all();
             }
             let silence = self.stream.silence_max();
             let prompt = self.prompt_ack_at();
@@ -181,13 +185,13 @@ impl<'a> Connection<'a> {
                         return Err(Ended::Recycled);
                     }
                     self.ack()?;
-                    if self.pending() == 0 {
+                    if self.unstored.len() == 0 {
                         tick.reset_at(self.stream.transport.next_beat(tick.period() * IDLE_ACK_PERIODS));
                     }
                 }
                 () = sleep_until(prompt) => self.ack()?,
-                () = sleep_until(self.collecting.next_due()) => self.collecting.release_due(&mut self.applying),
-                Some(done) = self.applying.next_done() => {
+                () = sleep_until(self.unstored.collecting.next_due()) => self.unstored.collecting.release_due(&mut self.unstored.applying),
+                Some(done) = self.unstored.applying.next_done() => {
                     self.finish(&done);
                     self.has_applied_since_ack = true;
                 }
@@ -201,7 +205,7 @@ impl<'a> Connection<'a> {
                 () = has_capacity(&acks), if is_urgent => self.ack()?,
                 () = self.confirmations.loaded() => {}
                 // This cluster may have become active, and then its writes wait for these tasks.
-                Ok(()) = namespaces.changed() => self.collecting.release_all(&mut self.applying),
+                Ok(()) = namespaces.changed() => self.unstored.release_all(),
                 () = tokio::time::sleep_until(heard + silence), if has_room => {
                     return Err(Ended::Silent);
                 }
@@ -217,16 +221,19 @@ impl<'a> Connection<'a> {
     /// Ends so that the next connection begins with the first task that was not applied: the sender ends its side when it has read the
     /// last acknowledgement.
     async fn recycle(mut self, mut messages: Messages) -> Ended {
+        self.unstored.release_all();
         let until = Instant::now() + DRAINS_WITHIN;
-        while let Ok(Some(done)) = tokio::time::timeout_at(until, self.applying.next_done()).await {
+        while let Ok(Some(done)) =
+            tokio::time::timeout_at(until, self.unstored.applying.next_done()).await
+        {
             self.finish(&done);
         }
         if let Err(ended) = self.ack() {
             return ended;
         }
-        drop(self);
-        let until = Instant::now() + DRAINS_WITHIN;
-        while let Ok(Ok(Some(_))) = tokio::time::timeout_at(until, messages.try_next()).await {}
+        drop((self.acks, self.confirmations));
+        let closed = async { while let Ok(Some(_)) = messages.try_next().await {} };
+        let _ = tokio::time::timeout(DRAINS_WITHIN, self.unstored.store_during(closed)).await;
         Ended::Recycled
     }
 
@@ -253,9 +260,10 @@ impl<'a> Connection<'a> {
                 is_dead_letter: false,
                 was_collected: false,
             };
-            if let Some(joined) = self
-                .collecting
-                .push(self.stream, waiting, &mut self.applying)
+            if let Some(joined) =
+                self.unstored
+                    .collecting
+                    .push(self.stream, waiting, &mut self.unstored.applying)
             {
                 self.finish(&joined);
             }
@@ -276,7 +284,7 @@ impl<'a> Connection<'a> {
         let outstanding_max = self.stream.deps.settings.get(&OUTSTANDING_MAX);
         let can_wait = self.acked.is_some()
             && !self.has_applied_since_ack
-            && (1..=outstanding_max).contains(&self.pending());
+            && (1..=outstanding_max).contains(&self.unstored.len());
         let has_progress = (self.standing() != self.acked && !can_wait)
             || self.confirmations.urgency(&self.lanes) != Urgency::None;
         has_progress.then(|| self.acked_at + PROMPT_ACK_EVERY)
@@ -320,11 +328,7 @@ impl<'a> Connection<'a> {
         status.low = self.lanes.low_mark();
         status.high = self.lanes.high_mark();
         status.connected = status.high.is_some();
-        status.pending = self.pending();
-    }
-
-    fn pending(&self) -> usize {
-        self.collecting.len() + self.applying.len()
+        status.pending = self.unstored.len();
     }
 }
 

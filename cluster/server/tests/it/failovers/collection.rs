@@ -1,6 +1,6 @@
 //! Moves of a namespace whose standby collects the batches of its runs.
 
-use std::{sync::Arc, time::Duration};
+use std::{cell::Cell, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
@@ -17,6 +17,10 @@ use crate::cluster::start_configured_on;
 /// Long enough for a task to reach the standby, and much shorter than the window.
 const SENT: Duration = Duration::from_millis(50);
 
+thread_local! {
+    static IS_EAST_STORE_DOWN: Cell<bool> = const { Cell::new(false) };
+}
+
 struct SlowCommits;
 
 impl Observer for SlowCommits {
@@ -25,7 +29,11 @@ impl Observer for SlowCommits {
     fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
         let commit = Box::pin(async {
             sleep(Duration::from_millis(5)).await;
-            Fate::Done
+            if IS_EAST_STORE_DOWN.get() {
+                Fate::Refused
+            } else {
+                Fate::Done
+            }
         });
         (operation == "UpdateWorkflowExecution").then_some(commit)
     }
@@ -93,6 +101,41 @@ async fn collected_events_survive_the_loss_of_their_sender() {
     east.fail_over_to("east").await;
     let info = east.describe("a").await.workflow_execution_info.unwrap();
     assert_eq!(info.history_length, 3);
+}
+
+#[tokio::test]
+async fn collected_events_of_a_lost_sender_outlast_an_outage_of_the_store() {
+    let (west, east, _folder) = clusters().await;
+    let link = link(west.address.parse().unwrap());
+    east.connect_at(link.address.to_string()).await;
+    replicate(&west).await;
+    start_workflow(&west, "orders", "a").await;
+    sleep(SENT).await;
+
+    IS_EAST_STORE_DOWN.set(true);
+    link.refuse(true);
+    link.break_connections();
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(east.runs().await.len(), 0);
+    IS_EAST_STORE_DOWN.set(false);
+    until("east has the run", async || east.runs().await.len() == 1).await;
+}
+
+#[tokio::test]
+async fn a_cancelled_stream_stores_its_collected_events() {
+    let (west, east, _folder) = clusters().await;
+    east.connect(&west).await;
+    replicate(&west).await;
+    start_workflow(&west, "orders", "a").await;
+    sleep(SENT).await;
+    assert_eq!(east.runs().await.len(), 0);
+
+    // A new address replaces the streams.
+    let link = link(west.address.parse().unwrap());
+    east.connect_at(link.address.to_string()).await;
+    link.refuse(true);
+    link.break_connections();
+    until("east has the run", async || east.runs().await.len() == 1).await;
 }
 
 #[tokio::test]
