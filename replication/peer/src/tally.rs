@@ -106,13 +106,20 @@ pub async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> Result<
 
 /// Returns when a cluster that passed the check no longer does. Its open streams must then close.
 /// A failure that may be transient is no reason for that.
+///
+/// Keep polling the future, because it may check on behalf of the cluster's other streams.
 pub async fn until_rejected(remotes: &Remotes, cluster: &ClusterName) -> Doubt {
     let Some(tallies) = remotes.tallies() else {
         return std::future::pending().await;
     };
+    let mut due = tallies.beat.next(EVERY);
+    // Only one of hundreds of streams wakes for the check. When it returns, the others are overdue,
+    // and get its result one after the other.
+    let watching = Arc::clone(tallies.watching.lock().entry(cluster.clone()).or_default());
+    let _turn = watching.lock().await;
     loop {
-        // The streams of all shards wake together, and share one check.
-        tokio::time::sleep_until(tallies.beat.next(EVERY)).await;
+        tokio::time::sleep_until(due).await;
+        due = tallies.beat.next(EVERY);
         if !announces_tally(remotes, cluster) {
             continue;
         }

@@ -40,10 +40,9 @@ impl AdminService for ReplicationHost {
             Box::pin(self.check_last_task(&shard, &peer, &own_id, task_id)).await?;
         }
         let source = Arc::new(self.source(shard).towards(&peer));
-        let stale = self.until_stale(&peer);
-        let messages = self.senders.open(key, peer, source, request.into_inner());
-        let messages: BoxStream<StreamWorkflowReplicationMessagesResponse> =
-            Box::pin(futures::StreamExt::take_until(messages, stale));
+        // The stream ends with its acknowledgements, which are read even while sending is blocked.
+        let acks = futures::StreamExt::take_until(request.into_inner(), self.until_stale(&peer));
+        let messages = self.senders.open(key, peer, source, acks);
         let mut response = Response::new(messages);
         last_task::add_sender_id(response.metadata_mut(), &own_id);
         Ok(response)

@@ -40,8 +40,12 @@ pub(crate) struct Tallies {
     pub(crate) store: Arc<dyn QueueStore>,
     pub(super) beat: Beat,
     /// The inner lock is held while a cluster is asked.
-    pub(super) asked: Arc<Mutex<HashMap<ClusterName, Arc<tokio::sync::Mutex<Asked>>>>>,
+    pub(super) asked: ByCluster<Asked>,
+    /// The inner lock is held by the one stream that repeats the check for all.
+    pub(super) watching: ByCluster<()>,
 }
+
+type ByCluster<T> = Arc<Mutex<HashMap<ClusterName, Arc<tokio::sync::Mutex<T>>>>>;
 
 /// The last question to a cluster. Its streams all come at once, and share answers.
 #[derive(Default)]
@@ -65,6 +69,7 @@ impl Tallies {
             store,
             beat: Beat::start(),
             asked: Arc::default(),
+            watching: Arc::default(),
         }
     }
 }
