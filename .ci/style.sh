@@ -10,7 +10,8 @@ check_rustfmt() {
   cargo fmt --all --check && cargo fmt --check --manifest-path scenarios/sdk/Cargo.toml &&
     cargo fmt --check --manifest-path scenarios/sdk/descriptors/Cargo.toml
 }
-check_links() { "$PYTHON" -m scenarios.manual.links; }
+# As a file, which also checks that the scripts still run in that form.
+check_links() { "$PYTHON" scenarios/manual/links.py; }
 check_ruff() { linted_files '*.py' | xargs -r -d '\n' "$PYTHON" -m ruff check --quiet --no-cache --target-version py311; }
 check_shellcheck() { linted_files '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources; }
 

@@ -15,11 +15,15 @@ bench           W1 and W2 on Meridian and on Temporal Server; further options go
 
 import argparse
 import os
+import runpy
 import signal
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.cassandra import checks, measure
 from scenarios.cassandra.nodes import JAVA, Nodes

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from scenarios.comparison.cases import CaseFailed
 from scenarios.comparison.frontends import NAMESPACE, TEMPORAL_SETTINGS, on_postgres
-from scenarios.harness.cluster import ONE_PROCESS, SEPARATE_SERVICES
+from scenarios.harness.cluster import SEPARATE_SERVICES, Layout
 from scenarios.harness.pair import Pair
 from scenarios.harness.postgres import Postgres
 from scenarios.interop.clusters import MERIDIAN, InteropCluster, Pairing, until
@@ -52,12 +52,12 @@ class ProductionPair(Pair[InteropCluster]):
 
 
 @contextlib.asynccontextmanager
-async def production_pair(binary: Path | None, postgres: Postgres, shards: int, port: int, folder: Path) -> AsyncIterator[ProductionPair]:
+async def production_pair(
+    binary: Path | None, postgres: Postgres, shards: int, port: int, folder: Path, layout: Layout = SEPARATE_SERVICES,
+) -> AsyncIterator[ProductionPair]:
     """Runs two clusters of the Meridian binary, or of Temporal Server if there is none."""
     release, settings = (MERIDIAN, MERIDIAN_SETTINGS) if binary else ("1.32", SETTINGS)
     pairing = Pairing((release, release), (shards, shards), tls=True, tuning=settings)
-    # Temporal has one process, in which its services also use gRPC.
-    layout = SEPARATE_SERVICES if binary else ONE_PROCESS
     with contextlib.ExitStack() as stack:
         active, standby = (InteropCluster(pairing, at, port + 10 * at, folder, layout) for at in range(2))
         pair = ProductionPair(active, standby, postgres)
@@ -68,7 +68,7 @@ async def production_pair(binary: Path | None, postgres: Postgres, shards: int, 
                 await cluster.start(binary)
             except ChildProcessError as error:
                 raise CaseFailed(f"the server did not start: {error}") from error
-            pair.pids |= {f"{side} {host.services[0]}" if binary else side: host.pid for host in cluster.hosts}
+            pair.pids |= {f"{side} {host.services[0]}" if len(layout) > 1 else side: host.pid for host in cluster.hosts}
         await pair.connect_clusters(retry=True)
         await pair.register(NAMESPACE, "--retention-days 1", retry=True)
         for cluster in (active, standby):

@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import math
 import os
+import runpy
 import signal
 import socket
 import subprocess
@@ -13,6 +14,9 @@ import tempfile
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.compat import servers
 from scenarios.python.program import run_and_exit

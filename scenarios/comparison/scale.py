@@ -4,12 +4,16 @@ import argparse
 import asyncio
 import json
 import os
+import runpy
 import sys
 import tempfile
 import time
 from pathlib import Path
 from statistics import median
 from typing import Any
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.comparison.run import executable, positive, prepare_process, run_and_exit
 

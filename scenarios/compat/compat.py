@@ -3,8 +3,12 @@
 import argparse
 import asyncio
 import json
+import runpy
 import sys
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.compat import servers
 from scenarios.python.program import run_and_exit

@@ -4,12 +4,17 @@ import argparse
 import json
 import os
 import re
+import runpy
 import signal
 import statistics
 import subprocess
 import tempfile
 import time
 import urllib.request
+from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.console.secured import http
 

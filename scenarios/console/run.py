@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import json
 import os
+import runpy
 import signal
 import subprocess
 import time
@@ -14,6 +15,9 @@ from functools import partial
 from pathlib import Path
 
 from selenium.webdriver.common.keys import Keys
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.console.secured import TIMEOUT, Issuer, SecuredCluster, wait_for
 from scenarios.console.viewer import Viewer

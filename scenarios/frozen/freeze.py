@@ -8,6 +8,7 @@ PostgreSQL.
 import argparse
 import asyncio
 import json
+import runpy
 import socket
 import sys
 import tempfile
@@ -15,6 +16,9 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.frozen import format1, format2, format3, format4, format5, multi_cluster
 from scenarios.frozen.sample import DUE_SECONDS, Sample

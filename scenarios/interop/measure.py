@@ -4,9 +4,13 @@ import argparse
 import asyncio
 import json
 import os
+import runpy
 import tempfile
 import time
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.compat import servers
 from scenarios.python.program import run_and_exit

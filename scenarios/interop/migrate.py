@@ -5,9 +5,13 @@ import asyncio
 import json
 import logging
 import re
+import runpy
 import tempfile
 import textwrap
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.compat import servers
 from scenarios.python.program import run_and_exit

@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import importlib.util
 import os
+import runpy
 import shlex
 import shutil
 import signal
@@ -17,6 +18,9 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import FrameType
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.manual import processes
 from scenarios.manual.cases import ROOT, RUNBOOKS, STANDALONE

@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import re
+import runpy
 import signal
 import subprocess
 import sys
@@ -21,6 +22,9 @@ from temporalio.api.enums.v1 import CallbackState, WorkflowExecutionStatus
 from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness import wait
 from scenarios.python.program import run_and_exit

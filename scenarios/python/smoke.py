@@ -2,11 +2,13 @@
 
 import argparse
 import asyncio
+import runpy
 import time
 import traceback
 import uuid
 from datetime import datetime, timedelta, timezone
 from functools import partial
+from pathlib import Path
 
 from temporalio.api.enums.v1 import EventType
 from temporalio.api.namespace.v1 import NamespaceConfig
@@ -48,6 +50,9 @@ from temporalio.exceptions import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.worker import Worker
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness import wait
 from scenarios.python.program import run_and_exit

@@ -8,6 +8,7 @@ import asyncio
 import json
 import os
 import re
+import runpy
 import sys
 import tempfile
 import time
@@ -22,6 +23,9 @@ from temporalio.api.enums.v1 import CommandType, TaskQueueType
 from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.api.workflowservice import v1 as api
 from temporalio.client import Client
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness.cluster import Cluster
 from scenarios.harness.pair import Pair

@@ -7,10 +7,14 @@ etcd is then restored under the same id, so the standby finds its keys as it las
 import argparse
 import asyncio
 import os
+import runpy
 import sys
 import tempfile
 import time
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness.client import NAMESPACE
 from scenarios.harness.process import succeed

@@ -8,6 +8,7 @@ import argparse
 import asyncio
 import json
 import os
+import runpy
 import shutil
 import signal
 import sys
@@ -19,6 +20,9 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from temporalio.runtime import Runtime, TelemetryConfig
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.python.program import run_and_exit
 from scenarios.trial.automatic_faults import AUTOMATIC_FAULTS, Automatic, LostStandby

@@ -7,6 +7,7 @@ import argparse
 import asyncio
 import json
 import os
+import runpy
 import statistics
 import subprocess
 import sys
@@ -14,6 +15,9 @@ import tempfile
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness.cluster import Cluster
 from scenarios.harness.pair import Pair, sqlite_pair

@@ -8,6 +8,7 @@ import argparse
 import asyncio
 import os
 import re
+import runpy
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,9 @@ import tempfile
 import time
 import traceback
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.python.program import run_and_exit
 from scenarios.upgrade.releases import RELEASES, ROOT

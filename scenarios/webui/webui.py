@@ -3,6 +3,7 @@
 import argparse
 import os
 import re
+import runpy
 import shutil
 import signal
 import subprocess
@@ -11,6 +12,9 @@ import tempfile
 import time
 import traceback
 from pathlib import Path
+
+if not __package__:
+    runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.python.program import run_and_exit
 
