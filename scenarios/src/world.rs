@@ -9,7 +9,6 @@ mod config;
 mod machine;
 mod mysql;
 pub(crate) mod pause;
-mod ports;
 mod postgres;
 mod process;
 mod proxy;
@@ -21,6 +20,7 @@ mod witness;
 use std::path::Path;
 
 use anyhow::Context;
+use scenarios_launcher::Postgres;
 
 pub(crate) use certificates::Certificates;
 pub(crate) use cluster::Cluster;
@@ -39,7 +39,6 @@ use crate::{
 };
 use cassandra::Cassandra;
 use mysql::Mysql;
-use postgres::Postgres;
 use tokens::Tokens;
 use witness::Witness;
 
@@ -99,7 +98,7 @@ impl World {
             _ => None,
         };
         let postgres = match drill.world.uses(Store::Postgres) || cassandra.is_some() {
-            true if is_real => Some(Postgres::start(dir).await?),
+            true if is_real => Some(postgres::start(dir).await?),
             _ => None,
         };
         let mysql = match drill.world.uses(Store::Mysql) {
@@ -114,9 +113,8 @@ impl World {
         let tokens = (drill.world.tokens && is_real)
             .then(|| Tokens::new(&dir.join("tokens"), &drill.world.clusters));
         let tokens = tokens.transpose()?;
-        let mut ports = ports::Ports::new(&machine);
         let witness = match drill.world.witness {
-            true => Some(Witness::start(&machine, &drill.world.clusters, dir, &mut ports).await?),
+            true => Some(Witness::start(&machine, &drill.world.clusters, dir).await?),
             false => None,
         };
         let mut clusters = Vec::new();
@@ -125,7 +123,7 @@ impl World {
             let keyspace = cassandra.as_ref().filter(|_| store == Store::Cassandra);
             let database = match (store, &postgres, &mysql) {
                 (Store::Postgres | Store::Cassandra, Some(postgres), _) => {
-                    Some(postgres.database(&format!("meridian_{name}")).await?)
+                    Some(postgres::create_database(postgres, name).await?)
                 }
                 (Store::Mysql, _, Some(mysql)) => Some(mysql.database(name)),
                 _ => None,
@@ -142,7 +140,6 @@ impl World {
                 authorization: tokens.as_ref().map(|t| t.configuration(name)),
                 client_tls: certificates.as_ref().map(Certificates::client),
                 witness: witness.as_ref().and_then(|w| w.address_for(name)),
-                ports: &mut ports,
             })?);
         }
         let mut links = Vec::new();
@@ -228,8 +225,8 @@ impl World {
         );
         if let Some(postgres) = &mut self.postgres {
             match is_stopped {
-                true => postgres.end().await?,
-                false => postgres.begin().await?,
+                true => postgres.crash().await?,
+                false => postgres.start().await?,
             }
         }
         if let Some(mysql) = &mut self.mysql {

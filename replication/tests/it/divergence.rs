@@ -394,7 +394,7 @@ async fn a_standby_that_cannot_request_its_activity_state_is_compared_again() {
     let fail = async {
         east.faults.commits.one_waits().await;
         world.west.corrupt("wf").await;
-        east.faults.commits.open().await;
+        east.faults.commits.open_and_drain().await;
     };
     let (repaired, ()) = tokio::join!(repair(east, "west", false), fail);
     assert_eq!(repaired.unwrap(), 0);

@@ -5,7 +5,6 @@ mod completeness;
 mod deletions;
 mod divergence;
 mod dlq;
-mod faults;
 mod foreign;
 mod forms;
 mod laws;

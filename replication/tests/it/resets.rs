@@ -177,8 +177,8 @@ async fn a_base_that_is_being_deleted_takes_no_events_from_a_reset_run() {
         let is_forked =
             tokio::time::timeout(Duration::from_millis(300), faults.commits.one_waits());
         let _ = is_forked.await;
-        faults.deletions.open().await;
-        faults.commits.open().await;
+        faults.deletions.open_and_drain().await;
+        faults.commits.open_and_drain().await;
     };
     tokio::join!(delete_base(&world.east), arrives, opens);
     equal(&world, "wf", OTHER).await;

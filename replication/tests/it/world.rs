@@ -70,11 +70,10 @@ use replication_verify::{
     resync::{self, ResyncDeps},
 };
 use scenarios_sim::test_env::env;
+use schema_conformance::faults::Faults;
 use schema_conformance::memory_store;
 use schema_store::{memory::MemoryStore, shard::ShardStore};
 use tonic::service::Routes;
-
-use crate::faults::Faults;
 
 pub const NAMESPACE: &str = "3a4c8d6e-90c2-4b61-8d3a-7d7f0c6b2a11";
 
@@ -185,7 +184,7 @@ async fn cluster(
     let settings = Settings::new();
     let (rows, metrics) = (memory_store(), Metrics::new());
     let mut store = rows.store();
-    let faults = Faults::before(&mut store);
+    let faults = Faults::wrap(&mut store);
     let shard_store = store.shard.clone();
     let clock = Arc::new(Skewed {
         correct: env().clock,

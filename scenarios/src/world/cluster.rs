@@ -4,26 +4,20 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration}
 
 use anyhow::Context;
 use proto_messages::temporal::api::workflowservice::v1::GetSystemInfoRequest;
+use scenarios_launcher::{
+    config::{SERVICES, ServicePorts},
+    http_get,
+};
 use scenarios_load::{
     client::Client,
     connect::{Connections, Target, Tls, timed},
 };
 use scenarios_sim::{Disk, Simulation};
 use serde_json::{Value, json};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-    time::Instant,
-};
+use tokio::time::Instant;
 
 use super::{
-    NAMESPACE,
-    certificates::Files,
-    config::{self, ServicePorts},
-    machine::Machine,
-    ports::Ports,
-    process::Process,
-    tables::Tables,
+    NAMESPACE, certificates::Files, config, machine::Machine, process::Process, tables::Tables,
 };
 use crate::{definition, workload::QUEUE};
 
@@ -41,9 +35,6 @@ const LIVE_SETTINGS: &str = "live.yaml";
 
 /// The folder of its backup.
 const BACKUP: &str = "backup";
-
-/// The services a process runs when it runs all.
-const SERVICES: [&str; 4] = ["frontend", "history", "matching", "worker"];
 
 /// A cluster and its processes.
 pub(crate) struct Cluster {
@@ -78,7 +69,6 @@ pub(super) struct Plan<'a> {
     /// The certificate of the drill's own clients.
     pub(super) client_tls: Option<Tls>,
     pub(super) witness: Option<SocketAddr>,
-    pub(super) ports: &'a mut Ports,
 }
 
 impl Cluster {
@@ -103,8 +93,8 @@ impl Cluster {
             for service in layout {
                 ports.push(ServicePorts {
                     service: service.clone(),
-                    grpc: plan.ports.take()?,
-                    membership: plan.ports.take()?,
+                    grpc: plan.machine.free_port()?,
+                    membership: plan.machine.free_port()?,
                 });
             }
             ports_of.push(ports);
@@ -122,7 +112,7 @@ impl Cluster {
         let mut processes = Vec::new();
         let mut metrics = Vec::new();
         for (n, ports) in ports_of.iter().enumerate() {
-            let told_at = SocketAddr::from(([127, 0, 0, 1], plan.ports.take()?));
+            let told_at = SocketAddr::from(([127, 0, 0, 1], plan.machine.free_port()?));
             metrics.push(told_at);
             let whole = ports.len() == SERVICES.len();
             let stem = if whole {
@@ -333,14 +323,7 @@ impl Cluster {
                 .metrics()
                 .with_context(|| format!("{} is not running", self.name));
         }
-        let asked = async {
-            let mut stream = TcpStream::connect(self.metrics).await?;
-            let request = "GET /metrics HTTP/1.1\r\nHost: drill\r\nConnection: close\r\n\r\n";
-            stream.write_all(request.as_bytes()).await?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await?;
-            std::io::Result::Ok(answer)
-        };
+        let asked = http_get(self.metrics, "/metrics");
         let answer = tokio::time::timeout(METRICS_WITHIN, asked).await;
         answer
             .context("the metrics request timed out")?

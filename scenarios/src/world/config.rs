@@ -2,6 +2,7 @@
 
 use std::{net::SocketAddr, path::Path};
 
+use scenarios_launcher::config::{HostConfig, ServicePorts};
 use serde_json::{Map, Value, json};
 
 use super::certificates::Files;
@@ -23,14 +24,6 @@ pub(super) struct Settings<'a> {
     pub(super) frontend: SocketAddr,
     pub(super) metrics: SocketAddr,
     pub(super) live_settings: Option<&'a Path>,
-}
-
-/// Where one service listens.
-#[derive(Clone, Debug)]
-pub(super) struct ServicePorts {
-    pub(super) service: String,
-    pub(super) grpc: u16,
-    pub(super) membership: u16,
 }
 
 /// Failover versions of a cluster are those with its own remainder modulo this.
@@ -58,59 +51,26 @@ pub(super) fn renamed(text: &str, from: &str, to: &str) -> String {
 }
 
 fn document(s: &Settings<'_>) -> Value {
-    let mut services = Map::new();
-    for ports in s.services {
-        services.insert(
-            ports.service.clone(),
-            json!({ "rpc": {
-                "grpcPort": ports.grpc,
-                "membershipPort": ports.membership,
-                "bindOnIP": "127.0.0.1",
-            }}),
-        );
-    }
-    let mut global = Map::new();
-    global.insert(
-        "membership".into(),
-        json!({ "broadcastAddress": "127.0.0.1" }),
-    );
-    global.insert(
-        "metrics".into(),
-        json!({ "prometheus": { "listenAddress": s.metrics.to_string() } }),
-    );
+    let host = HostConfig {
+        cluster: s.cluster,
+        master: s.cluster,
+        initial_version: s.index + 1,
+        shards: s.shards,
+        store: &s.store,
+        services: s.services,
+        frontend: s.frontend,
+        metrics: s.metrics,
+    };
+    let mut document = host.document();
+    document["persistence"]["visibilityStore"] = json!("default");
+    document["clusterMetadata"]["failoverVersionIncrement"] = json!(VERSION_INCREMENT);
+    document["dcRedirectionPolicy"] = json!({ "policy": "all-apis-forwarding" });
     if let Some(files) = s.tls {
-        global.insert("tls".into(), tls(files));
+        document["global"]["tls"] = tls(files);
     }
     if let Some(authorization) = &s.authorization {
-        global.insert("authorization".into(), authorization.clone());
+        document["global"]["authorization"] = authorization.clone();
     }
-    let mut clusters = Map::new();
-    clusters.insert(
-        s.cluster.to_owned(),
-        json!({
-            "enabled": true,
-            "initialFailoverVersion": s.index + 1,
-            "rpcAddress": s.frontend.to_string(),
-        }),
-    );
-    let mut document = json!({
-        "persistence": {
-            "numHistoryShards": s.shards,
-            "defaultStore": "default",
-            "visibilityStore": "default",
-            "datastores": { "default": { "sql": s.store } },
-        },
-        "global": global,
-        "services": services,
-        "clusterMetadata": {
-            "enableGlobalNamespace": true,
-            "failoverVersionIncrement": VERSION_INCREMENT,
-            "masterClusterName": s.cluster,
-            "currentClusterName": s.cluster,
-            "clusterInformation": clusters,
-        },
-        "dcRedirectionPolicy": { "policy": "all-apis-forwarding" },
-    });
     if let Some(keyspace) = s.keyspace {
         document["persistence"]["defaultStore"] = json!("main");
         document["persistence"]["datastores"]["main"] = json!({ "cassandra": keyspace });

@@ -46,6 +46,14 @@ impl Machine {
         }
     }
 
+    /// Returns a port that no process of this machine listens on.
+    pub(super) fn free_port(&self) -> anyhow::Result<u16> {
+        match self {
+            Self::Real { .. } => scenarios_launcher::free_port(),
+            Self::Simulated { simulation, .. } => Ok(simulation.free_port()),
+        }
+    }
+
     /// The time that its wall clocks have.
     pub(crate) fn wall(&self) -> SystemTime {
         match self {

@@ -16,7 +16,7 @@ use tokio::{
     process::{Child, Command},
 };
 
-use super::{Skipped, ports::Ports};
+use super::Skipped;
 
 /// How long a start may take, including crash recovery.
 const READY_WITHIN: Duration = Duration::from_secs(120);
@@ -45,7 +45,7 @@ impl Mysql {
             ),
             false => (program.clone(), "--initialize-insecure"),
         };
-        let port = Ports::real().take()?;
+        let port = scenarios_launcher::free_port()?;
         let dir =
             std::env::temp_dir().join(format!("meridian-drill-{}-{port}", std::process::id()));
         DirBuilder::new()

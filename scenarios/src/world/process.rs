@@ -1,15 +1,14 @@
 //! One server process, real or simulated: started, killed, frozen and thawed. A real one writes its output to a file.
 
 use std::{
-    fs::File,
     path::{Path, PathBuf},
-    process::Stdio,
+    process::Command,
     time::Duration,
 };
 
 use anyhow::Context;
+use scenarios_launcher::{Host, Program};
 use scenarios_sim::{Disk, Server, ServerPlan};
-use tokio::process::{Child, Command};
 
 use super::machine::Machine;
 
@@ -30,10 +29,7 @@ pub(crate) struct Process {
 }
 
 enum Body {
-    Program {
-        binary: PathBuf,
-        child: Option<Child>,
-    },
+    Program(Host),
     Simulated(Server),
 }
 
@@ -58,10 +54,12 @@ impl Process {
         log: PathBuf,
     ) -> Self {
         let body = match machine {
-            Machine::Real { binary } => Body::Program {
-                binary: binary.clone(),
-                child: None,
-            },
+            Machine::Real { binary } => {
+                let binary = binary.clone();
+                let program = Program::new(move || Command::new(&binary));
+                let host = Host::new(program, config.clone(), log.clone(), services.clone());
+                Body::Program(host)
+            }
             Machine::Simulated { simulation, .. } => {
                 let plan = ServerPlan {
                     name: name.to_owned(),
@@ -90,43 +88,19 @@ impl Process {
     /// Whether it is running.
     pub(crate) fn running(&mut self) -> bool {
         match &mut self.body {
-            Body::Program { child, .. } => child
-                .as_mut()
-                .is_some_and(|child| matches!(child.try_wait(), Ok(None))),
+            Body::Program(host) => host.is_running(),
             Body::Simulated(server) => server.is_running(),
         }
     }
 
     pub(super) fn start(&mut self) -> anyhow::Result<()> {
         self.is_paused = false;
-        let (binary, child) = match &mut self.body {
-            Body::Program { binary, child } => (binary, child),
-            Body::Simulated(server) => return server.start(),
-        };
-        let open = || {
-            File::options()
-                .create(true)
-                .append(true)
-                .open(&self.log)
-                .with_context(|| format!("cannot open {}", self.log.display()))
-        };
-        let mut command = Command::new(&*binary);
-        command
-            .arg("server")
-            .arg("--config")
-            .arg(&self.config)
-            .stdin(Stdio::null())
-            .stdout(open()?)
-            .stderr(open()?)
-            .kill_on_drop(true);
-        if !self.services.is_empty() {
-            command.arg("--services").arg(self.services.join(","));
+        match &mut self.body {
+            Body::Program(host) => host
+                .start()
+                .with_context(|| format!("cannot start {}", self.name)),
+            Body::Simulated(server) => server.start(),
         }
-        let started = command.spawn();
-        let started = started
-            .with_context(|| format!("cannot start {} as {}", binary.display(), self.name))?;
-        *child = Some(started);
-        Ok(())
     }
 
     /// Creates the schema in the database its configuration names; simulated stores have none.
@@ -137,42 +111,23 @@ impl Process {
     /// Changes the key of the cluster's processes, in the database that its configuration names.
     pub(super) async fn change_gossip_key(&self) -> anyhow::Result<()> {
         match &self.body {
-            Body::Program { .. } => self.run_tool(&["schema", "change-key"]).await,
+            Body::Program(_) => self.run_tool(&["schema", "change-key"]).await,
             Body::Simulated(_) => Err(super::not_simulated("gossip key rotation")),
         }
     }
 
     /// Runs another command of the program with the process's configuration.
     pub(super) async fn run_tool(&self, words: &[&str]) -> anyhow::Result<()> {
-        let Body::Program { binary, .. } = &self.body else {
-            return Ok(());
-        };
-        let output = Command::new(binary)
-            .args(words)
-            .arg("--config")
-            .arg(&self.config)
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output()
-            .await
-            .with_context(|| format!("cannot run {}", words.join(" ")))?;
-        anyhow::ensure!(
-            output.status.success(),
-            "{} failed: {}",
-            words.join(" "),
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
-        Ok(())
+        match &self.body {
+            Body::Program(host) => host.run_tool(words).await,
+            Body::Simulated(_) => Ok(()),
+        }
     }
 
     /// kill -9.
     pub(crate) async fn kill(&mut self) {
         match &mut self.body {
-            Body::Program { child, .. } => {
-                if let Some(mut child) = child.take() {
-                    let _ = child.kill().await;
-                }
-            }
+            Body::Program(host) => host.kill().await,
             Body::Simulated(server) => server.kill().await,
         }
     }
@@ -184,29 +139,17 @@ impl Process {
 
     /// The same with less patience.
     pub(crate) async fn stop_within(&mut self, within: Duration) {
-        let child = match &mut self.body {
-            Body::Program { child, .. } => child,
-            Body::Simulated(server) => {
-                if let Err(error) = server.stop(within).await {
-                    tracing::warn!(
-                        process = self.name,
-                        error = format!("{error:#}"),
-                        "process did not drain"
-                    );
-                }
-                return;
-            }
+        let stopped = match &mut self.body {
+            Body::Program(host) if host.process().is_none() => return,
+            Body::Program(host) => host.stop("TERM", within).await.map(drop),
+            Body::Simulated(server) => server.stop(within).await,
         };
-        let Some(mut child) = child.take() else {
-            return;
-        };
-        signal(&child, "TERM").await;
-        if tokio::time::timeout(within, child.wait()).await.is_err() {
+        if let Err(error) = stopped {
             tracing::warn!(
                 process = self.name,
-                "process did not drain in time; killing it"
+                error = format!("{error:#}"),
+                "process did not drain"
             );
-            let _ = child.kill().await;
         }
     }
 
@@ -225,9 +168,12 @@ impl Process {
     pub(crate) async fn pause(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
         match &self.body {
-            Body::Program { child, .. } => {
-                if let Some(child) = child {
-                    signal(child, if is_paused { "STOP" } else { "CONT" }).await;
+            Body::Program(host) => {
+                let signal = if is_paused { "STOP" } else { "CONT" };
+                if let Some(process) = host.process()
+                    && let Err(error) = process.signal(signal)
+                {
+                    tracing::warn!(%error, process = self.name, "cannot send a signal to the process");
                 }
             }
             Body::Simulated(server) => server.pause(is_paused),
@@ -238,14 +184,14 @@ impl Process {
     pub(crate) fn simulated(&self) -> Option<&Server> {
         match &self.body {
             Body::Simulated(server) => Some(server),
-            Body::Program { .. } => None,
+            Body::Program(_) => None,
         }
     }
 
     /// The process, while it runs.
     pub(super) fn pid(&self) -> Option<u32> {
         match &self.body {
-            Body::Program { child, .. } => child.as_ref()?.id(),
+            Body::Program(host) => Some(host.process()?.id()),
             Body::Simulated(_) => None,
         }
     }
@@ -271,20 +217,5 @@ impl Process {
             self.log.display(),
             lines.join("\n")
         )
-    }
-}
-
-/// Sends a signal with the shell's own `kill`, which every system has.
-pub(super) async fn signal(child: &Child, name: &str) {
-    let Some(pid) = child.id() else {
-        return;
-    };
-    let sent = Command::new("sh")
-        .arg("-c")
-        .arg(format!("kill -{name} {pid}"))
-        .status()
-        .await;
-    if let Err(error) = sent {
-        tracing::warn!(%error, pid, "cannot send a signal to the process");
     }
 }

@@ -1,22 +1,15 @@
-//! A link between two clusters: a TCP proxy the drill owns, which can pass, delay or swallow what goes
-//! through. A cut link is silent, as a network that drops packets is: connections neither pass anything
-//! nor break until the link is mended, when they break so that both ends start anew.
+//! A drill's link between two clusters, real or simulated, which can delay traffic or be cut.
 
 use std::{
     net::SocketAddr,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
-use anyhow::Context;
-use bytes::{Bytes, BytesMut};
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-    sync::{mpsc, watch},
-    task::JoinSet,
-    time::Instant,
-};
+use scenarios_launcher::link::{self, Delivery, Flow};
 
 use super::machine::Machine;
 
@@ -41,6 +34,18 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
+    /// A real link delays and tears chunks by the simulator's rules.
+    fn flow(self) -> Flow {
+        match self {
+            Self::Pass => Flow::Pass,
+            Self::Cut => Flow::Cut,
+            Self::Delay { .. } => Flow::Impaired(Arc::new(move |length| Delivery {
+                delay: self.way().takes(rand::random),
+                torn_after: self.way().tears(length, rand::random),
+            })),
+        }
+    }
+
     fn way(self) -> scenarios_sim::Way {
         match self {
             Self::Delay {
@@ -63,20 +68,6 @@ impl Mode {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct State {
-    /// For what the caller sends, and for the answers.
-    modes: [Mode; 2],
-    /// Connections of an older generation end.
-    generation: u64,
-}
-
-impl State {
-    fn is_cut(&self) -> bool {
-        self.modes.contains(&Mode::Cut)
-    }
-}
-
 /// One direction of calling: from one cluster to a frontend of another. Bytes flow both ways through it.
 pub(crate) struct Link {
     pub(crate) from: String,
@@ -87,10 +78,7 @@ pub(crate) struct Link {
 }
 
 enum Body {
-    Proxy {
-        state: watch::Sender<State>,
-        _accepting: JoinSet<()>,
-    },
+    Proxy(link::Link),
     Simulated {
         link: scenarios_sim::Link,
         was_cut: AtomicBool,
@@ -116,18 +104,8 @@ impl Link {
             let was_cut = AtomicBool::new(false);
             return Ok(of(link.address, Body::Simulated { link, was_cut }));
         }
-        let listener = TcpListener::bind("127.0.0.1:0")
-            .await
-            .context("cannot open a link between clusters")?;
-        let address = listener.local_addr()?;
-        let (state, seen) = watch::channel(State {
-            modes: [Mode::Pass; 2],
-            generation: 0,
-        });
-        let mut accepting = JoinSet::new();
-        accepting.spawn(accept_forever(listener, target, seen));
-        let _accepting = accepting;
-        Ok(of(address, Body::Proxy { state, _accepting }))
+        let link = link::Link::open(target).await?;
+        Ok(of(link.address(), Body::Proxy(link)))
     }
 
     /// Changes what the link does in both directions.
@@ -139,131 +117,43 @@ impl Link {
     /// that hung.
     pub(crate) fn set_ways(&self, modes: [Mode; 2]) {
         let is_cut = modes.contains(&Mode::Cut);
-        let state = match &self.body {
-            Body::Proxy { state, .. } => state,
+        match &self.body {
+            Body::Proxy(link) => link.set(modes.map(Mode::flow)),
             Body::Simulated { link, was_cut } => {
                 link.set(modes[0].way(), modes[1].way());
                 if was_cut.swap(is_cut, Ordering::Relaxed) && !is_cut {
                     link.break_connections();
                 }
-                return;
             }
-        };
-        state.send_modify(|state| {
-            if state.is_cut() && !is_cut {
-                state.generation += 1;
-            }
-            state.modes = modes;
-        });
+        }
     }
 
     /// The simulated link that it is, if it is one and not cut.
     pub(crate) fn simulated_if_whole(&self) -> Option<&scenarios_sim::Link> {
         match &self.body {
             Body::Simulated { link, was_cut } => (!was_cut.load(Ordering::Relaxed)).then_some(link),
-            Body::Proxy { .. } => None,
+            Body::Proxy(_) => None,
         }
     }
 
     /// Breaks all connections once.
     pub(crate) fn break_connections(&self) {
         match &self.body {
-            Body::Proxy { state, .. } => state.send_modify(|state| state.generation += 1),
+            Body::Proxy(link) => link.break_connections(),
             Body::Simulated { link, .. } => link.break_connections(),
         }
     }
 }
 
-async fn accept_forever(listener: TcpListener, target: SocketAddr, state: watch::Receiver<State>) {
-    let mut connections = JoinSet::new();
-    loop {
-        match listener.accept().await {
-            Ok((inbound, _)) => {
-                connections.spawn(pass(inbound, target, state.clone()));
-                while connections.try_join_next().is_some() {}
-            }
-            Err(error) => {
-                tracing::warn!(%error, "a link could not accept a connection");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-    }
-}
-
-/// One connection, until either end closes it or its generation is over.
-async fn pass(inbound: TcpStream, target: SocketAddr, mut state: watch::Receiver<State>) {
-    let born = state.borrow_and_update().generation;
-    let mut watched = state.clone();
-    let outdated = async move {
-        let _ = watched.wait_for(|s| s.generation != born).await;
-    };
-    let connected = async move {
-        let _ = state.wait_for(|s| !s.is_cut()).await;
-        let Ok(outbound) = TcpStream::connect(target).await else {
-            return;
-        };
-        let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
-        let (in_read, in_write) = inbound.into_split();
-        let (out_read, out_write) = outbound.into_split();
-        tokio::join!(
-            pump(in_read, out_write, 0, state.clone()),
-            pump(out_read, in_write, 1, state)
-        );
-    };
-    tokio::select! {
-        () = outdated => {}
-        () = connected => {}
-    }
-}
-
-/// Moves bytes one way, each chunk as late as the link's mode says.
-async fn pump(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    way: usize,
-    mut state: watch::Receiver<State>,
-) {
-    let (send, mut receive) = mpsc::channel::<(Instant, Bytes)>(1024);
-    let read = async move {
-        let mut buffer = BytesMut::with_capacity(64 * 1024);
-        while matches!(from.read_buf(&mut buffer).await, Ok(n) if n > 0) {
-            if send
-                .send((Instant::now(), buffer.split().freeze()))
-                .await
-                .is_err()
-            {
-                return;
-            }
-            buffer.reserve(64 * 1024);
-        }
-    };
-    let write = async move {
-        while let Some((read_at, chunk)) = receive.recv().await {
-            let Ok(mode) = state
-                .wait_for(|s| s.modes[way] != Mode::Cut)
-                .await
-                .map(|s| s.modes[way])
-            else {
-                return;
-            };
-            if let Mode::Delay { .. } = mode {
-                tokio::time::sleep_until(read_at + mode.way().takes(rand::random)).await;
-            }
-            if let Some(kept) = mode.way().tears(chunk.len(), rand::random) {
-                let _ = to.write_all(&chunk[..kept]).await;
-                break;
-            }
-            if to.write_all(&chunk).await.is_err() {
-                return;
-            }
-        }
-        let _ = to.shutdown().await;
-    };
-    tokio::join!(read, write);
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, TcpStream},
+        task::JoinSet,
+        time::Instant,
+    };
+
     use super::*;
 
     /// A server that sends back what it receives.

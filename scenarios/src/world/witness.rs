@@ -1,13 +1,12 @@
 //! The witness of a drill, and each cluster's link to it.
 
-use std::{fs::File, net::SocketAddr, path::Path};
+use std::{net::SocketAddr, path::Path, process::Command};
 
 use anyhow::Context;
-use tokio::process::{Child, Command};
+use scenarios_launcher::Process;
 
 use super::{
     machine::{Machine, only_simulated},
-    ports::Ports,
     proxy::{Link, Mode},
 };
 use crate::definition::WitnessFault;
@@ -20,7 +19,7 @@ pub(crate) struct Witness {
 enum Server {
     /// `meridian witness` without TLS. It is killed when this is dropped.
     Real {
-        _process: Child,
+        _process: Process,
     },
     Simulated(scenarios_sim::Witness),
 }
@@ -30,7 +29,6 @@ impl Witness {
         machine: &Machine,
         clusters: &[String],
         dir: &Path,
-        ports: &mut Ports,
     ) -> anyhow::Result<Self> {
         let (address, server) = match machine.simulation() {
             Some(simulation) => {
@@ -38,13 +36,12 @@ impl Witness {
                 (witness.address, Server::Simulated(witness))
             }
             None => {
-                let address = SocketAddr::from(([127, 0, 0, 1], ports.take()?));
-                let process = Command::new(machine.binary()?)
+                let address = SocketAddr::from(([127, 0, 0, 1], machine.free_port()?));
+                let mut command = Command::new(machine.binary()?);
+                command
                     .args(["witness", "--no-tls", "--listen", &address.to_string()])
-                    .current_dir(dir)
-                    .stderr(File::create(dir.join("witness.log"))?)
-                    .kill_on_drop(true)
-                    .spawn();
+                    .current_dir(dir);
+                let process = Process::spawn_with_log(&mut command, &dir.join("witness.log"));
                 let _process = process.context("cannot start the witness")?;
                 (address, Server::Real { _process })
             }

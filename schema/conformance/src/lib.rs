@@ -1,6 +1,8 @@
 //! The conformance suite: a backend is whatever passes these cases. Each takes an empty store and panics where
 //! the store breaks the contract of a trait. They run on every backend; what only one backend can show (a
 //! connection that breaks, a transaction held open) is tested beside that backend.
+//!
+//! Tests of the layers above a store inject its failures with [`faults`].
 
 use std::{future::Future, sync::Arc};
 
@@ -23,6 +25,7 @@ mod attributes;
 mod audit;
 mod batch;
 mod cluster;
+pub mod faults;
 mod fence;
 mod filters;
 mod guard;

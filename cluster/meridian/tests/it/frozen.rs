@@ -13,10 +13,10 @@ mod witness;
 
 use std::path::{Path, PathBuf};
 
+use scenarios_launcher::Postgres;
 use serde_json::Value;
 
 use self::clusters::Clusters;
-use crate::postgres::Postgres;
 
 /// Tables that may be empty in a dump. A SQLite cluster is one process, so it has no member rows.
 const MAY_BE_EMPTY: [&str; 1] = ["member"];
@@ -110,7 +110,7 @@ macro_rules! formats {
 
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn postgres_database_runs_to_completion() {
-                if let Some(postgres) = super::Postgres::start() {
+                if let Some(postgres) = crate::postgres::start().await {
                     super::run_to_completion(concat!($format, "-postgres"), Some(&postgres)).await;
                 }
             }

@@ -10,6 +10,7 @@ use proto_messages::temporal::api::workflowservice::v1::{
     DescribeNamespaceRequest, DescribeNamespaceResponse,
 };
 use ring::signature::{Ed25519KeyPair, KeyPair};
+use scenarios_launcher::{Cluster, ClusterPlan};
 use scenarios_load::{
     client::{Client, Whose},
     connect::Connections,
@@ -26,16 +27,15 @@ use tonic::{
     transport::{Certificate, ClientTlsConfig, Endpoint, Identity},
 };
 
-use crate::process::{Process, code_of, isolated, port};
+use crate::process::{code_of, isolated, meridian_in};
 
 const CLUSTERS: [&str; 2] = ["west", "east"];
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Two connected clusters with the namespace `orders`. West is the master cluster.
 struct Pair {
+    clusters: Vec<Cluster>,
     dir: tempfile::TempDir,
-    ports: [u16; 2],
-    servers: Vec<Process>,
     token: String,
 }
 
@@ -58,37 +58,35 @@ fn issue_token(dir: &Path) -> String {
     format!("{signed}.{}", BASE64.encode(key.sign(signed.as_bytes())))
 }
 
-fn configuration(dir: &Path, name: &str, version: usize, grpc: u16) -> String {
-    let (dir, membership) = (dir.display(), port());
-    let tls = format!(
-        "{{ server: {{ certFile: certs/{name}.pem, keyFile: certs/{name}.key, \
-         clientCaFiles: [certs/ca.pem], requireClientAuth: true }}, \
-         client: {{ serverName: localhost, rootCaFiles: [certs/ca.pem] }} }}"
-    );
-    format!(
-        "
-persistence:
-  numHistoryShards: 2
-  datastores: {{ default: {{ sql: {{ pluginName: sqlite, databaseName: {name}.db }} }} }}
-global:
-  tls: {{ frontend: {tls}, remoteClusters: {{ 127.0.0.1: {tls} }} }}
-  authorization:
-    authorizer: default
-    claimMapper: default
-    jwtKeyProvider: {{ keySourceURIs: ['file://{dir}/keys.json'] }}
-services:
-  frontend: {{ rpc: {{ grpcPort: {grpc}, membershipPort: {membership}, bindOnIP: 127.0.0.1 }} }}
-dynamicConfigClient: {{ filepath: settings.yaml, pollInterval: 1s }}
-dcRedirectionPolicy: {{ policy: all-apis-forwarding }}
-clusterMetadata:
-  enableGlobalNamespace: true
-  failoverVersionIncrement: 10
-  currentClusterName: {name}
-  masterClusterName: west
-  clusterInformation:
-    {name}: {{ enabled: true, initialFailoverVersion: {version}, rpcAddress: '127.0.0.1:{grpc}' }}
-"
-    )
+/// Starts a cluster that listens only on its frontend, and requires a certificate and a token.
+fn start_cluster(dir: &Path, name: &str, version: usize) -> Cluster {
+    let tls = json!({
+        "server": {
+            "certFile": format!("certs/{name}.pem"),
+            "keyFile": format!("certs/{name}.key"),
+            "clientCaFiles": ["certs/ca.pem"],
+            "requireClientAuth": true,
+        },
+        "client": { "serverName": "localhost", "rootCaFiles": ["certs/ca.pem"] },
+    });
+    let keys = format!("file://{}/keys.json", dir.display());
+    let mut plan = ClusterPlan::new(name, version);
+    plan.overrides = json!({
+        "global": {
+            "metrics": null,
+            "tls": { "frontend": tls, "remoteClusters": { "127.0.0.1": tls } },
+            "authorization": {
+                "authorizer": "default",
+                "claimMapper": "default",
+                "jwtKeyProvider": { "keySourceURIs": [keys] },
+            },
+        },
+        "services": { "history": null, "matching": null, "worker": null },
+        "dynamicConfigClient": { "filepath": "settings.yaml", "pollInterval": "1s" },
+    });
+    let mut cluster = Cluster::create(meridian_in(dir, &[]), dir, plan).unwrap();
+    cluster.start().unwrap();
+    cluster
 }
 
 impl Pair {
@@ -96,8 +94,7 @@ impl Pair {
         let dir = tempfile::tempdir().expect("a directory");
         let mut pair = Self {
             token: issue_token(dir.path()),
-            ports: [port(), port()],
-            servers: Vec::new(),
+            clusters: Vec::new(),
             dir,
         };
         pair.succeed("certs issue --clusters west,east").await;
@@ -105,14 +102,12 @@ impl Pair {
         // Otherwise a busy test machine makes the servers shed calls, whatever the drill does.
         let settings = "system.overloadDelay: [{ value: 0s }]";
         std::fs::write(dir.join("settings.yaml"), settings).expect("write the settings");
-        for (index, (name, grpc)) in CLUSTERS.into_iter().zip(pair.ports).enumerate() {
-            let file = format!("{name}.yaml");
-            let text = configuration(dir, name, index + 1, grpc);
-            std::fs::write(dir.join(&file), text).expect("write the configuration");
-            let arguments = ["server", "--config", &file];
-            pair.servers.push(Process::start_in(dir, &[], &arguments));
+        for (index, name) in CLUSTERS.into_iter().enumerate() {
+            let cluster = start_cluster(dir, name, index + 1);
+            let address = cluster.address();
+            pair.clusters.push(cluster);
             profiles += &format!(
-                "[profile.{name}]\naddress = '127.0.0.1:{grpc}'\napi_key = '{}'\n\
+                "[profile.{name}]\naddress = '{address}'\napi_key = '{}'\n\
                  tls = {{ server_name = '{name}', server_ca_cert_path = 'certs/ca.pem', \
                  client_cert_path = 'certs/operator.pem', client_key_path = 'certs/operator.key' }}\n",
                 pair.token
@@ -126,15 +121,14 @@ impl Pair {
                 .0
                 != 0
             {
-                if !pair.servers[index].running() {
-                    panic!("{}", pair.servers.remove(index).kill().await);
-                }
+                let host = &mut pair.clusters[index].hosts[0];
+                assert!(host.is_running(), "{}", host.read_log().unwrap());
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
-        for (name, other) in CLUSTERS.into_iter().zip([pair.ports[1], pair.ports[0]]) {
-            let add =
-                format!("cluster upsert --frontend-address 127.0.0.1:{other} --profile {name}");
+        for (name, other) in CLUSTERS.into_iter().zip(pair.clusters.iter().rev()) {
+            let other = other.address();
+            let add = format!("cluster upsert --frontend-address {other} --profile {name}");
             pair.succeed(&add).await;
         }
         pair.succeed("namespace register -n orders --clusters west,east --profile west")
@@ -206,7 +200,7 @@ impl Pair {
                 read("operator.pem"),
                 read("operator.key"),
             ));
-        let endpoint = Endpoint::from_shared(format!("https://127.0.0.1:{}", self.ports[index]));
+        let endpoint = Endpoint::from_shared(format!("https://{}", self.clusters[index].address()));
         let endpoint = endpoint
             .and_then(|e| e.tls_config(tls))
             .expect("an endpoint");
@@ -316,7 +310,7 @@ async fn both_drills_pass_and_leave_another_namespace_alone() {
     pair.succeed("namespace register -n payroll --profile west")
         .await;
     let drills = async {
-        let also = format!("--also 127.0.0.1:{}", pair.ports[1]);
+        let also = format!("--also {}", pair.clusters[1].address());
         let file = pair.untimed("live-switchover");
         let switchover = pair
             .drill(&format!("{file} --short --profile west {also}"))
@@ -438,7 +432,7 @@ async fn a_drill_that_is_rejected_or_interrupted_leaves_nothing_or_says_what_is_
 
     let mut drill = pair.drill(&format!("live-switchover {both}"));
     drill.wait_for("step 1 of").await;
-    pair.servers.remove(1).kill().await;
+    pair.clusters[1].kill().await;
     drill.signal("INT").await;
     let live = &drill.report(2).await["live"];
     let (left, name) = (live["left_behind"].as_str(), live["namespace"].as_str());

@@ -1,33 +1,27 @@
-//! One process of the binary: started, waited for, killed, stopped; and free ports for it.
+//! The binary under test: its commands, and processes whose command line the test chooses.
+//!
+//! A test that only needs a cluster passes [`meridian`] to `scenarios_launcher::Cluster`.
 
 use std::{
-    net::TcpListener,
     path::Path,
     process::{ExitStatus, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
     time::{Duration, Instant},
 };
 
 use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
+use scenarios_launcher::Program;
 use scenarios_load::connect::{Connections, Target, timed};
-use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, BufReader},
-    process::{Child, Command},
-    task::JoinHandle,
-};
+use tokio::{io::AsyncReadExt, process::Command, task::JoinHandle};
 
 /// The namespace of all tests.
 pub(crate) const NAMESPACE: &str = "default";
 
-/// How long a process may take until it serves, on a busy machine.
-const READY: Duration = Duration::from_secs(30);
-
-/// The end of what `meridian up` prints once it serves.
-const SERVES: &str = "Ctrl-C drains and stops";
+/// How long a process may take to start or stop, on a busy machine.
+pub(crate) const READY: Duration = Duration::from_secs(30);
 
 /// A running process; dropping it kills it.
 pub(crate) struct Process {
-    child: Child,
+    child: scenarios_launcher::Process,
     /// Everything it said on its standard error.
     errors: JoinHandle<String>,
 }
@@ -40,24 +34,17 @@ impl Process {
 
     /// Starts the binary in a folder, with variables of its own.
     pub(crate) fn start_in(dir: &Path, environment: &[(&str, String)], arguments: &[&str]) -> Self {
-        let mut child = isolated(env!("CARGO_BIN_EXE_meridian"))
+        let mut command = meridian_in(dir, environment).command();
+        command
             .args(arguments)
-            .current_dir(dir)
-            .env_remove("RUST_LOG")
-            .envs(environment.iter().map(|(name, value)| (*name, value)))
-            .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .expect("start the binary");
-        let stderr = child.stderr.take();
+            .stderr(Stdio::piped());
+        let mut child = scenarios_launcher::Process::spawn(&mut command).expect("start the binary");
+        let mut stderr = child.take_stderr().expect("a pipe");
         let errors = tokio::spawn(async move {
             let mut text = Vec::new();
-            if let Some(mut stderr) = stderr {
-                // What was read until the end came is kept.
-                let _ = stderr.read_to_end(&mut text).await;
-            }
+            // After an error, the text has everything that was read before it.
+            let _ = stderr.read_to_end(&mut text).await;
             String::from_utf8_lossy(&text).into_owned()
         });
         Self { child, errors }
@@ -73,85 +60,63 @@ impl Process {
 
     /// Starts the binary with these arguments, and waits until it says that it serves; with what it printed.
     pub(crate) async fn up_with(arguments: &[&str]) -> (Self, String) {
-        let mut process = Self::start(arguments);
-        let table = tokio::time::timeout(READY, process.printed(SERVES)).await;
-        match table {
-            Ok(Some(table)) => (process, table),
-            _ => panic!(
-                "`{}` does not serve: {}",
-                arguments.join(" "),
-                process.kill().await
-            ),
-        }
+        Self::start(arguments).wait_until_up().await
     }
 
-    /// The same, and waits until it serves; with the table it printed.
+    /// Like [`Self::begin_up`], but waits until the cluster serves. Also returns the printed table.
     pub(crate) async fn up(data: &Path, port: u16) -> (Self, String) {
-        let mut process = Self::begin_up(data, port);
-        let table = tokio::time::timeout(READY, process.printed(SERVES)).await;
-        match table {
-            Ok(Some(table)) => (process, table),
-            _ => panic!("`up` does not serve: {}", process.kill().await),
-        }
+        Self::begin_up(data, port).wait_until_up().await
     }
 
-    /// Reads its output until a line ends so; `None` when it ended before.
-    async fn printed(&mut self, last: &str) -> Option<String> {
-        let mut lines = BufReader::new(self.child.stdout.take()?).lines();
-        let mut text = String::new();
-        while let Ok(Some(line)) = lines.next_line().await {
-            text.push_str(&line);
-            text.push('\n');
-            if line.ends_with(last) {
-                return Some(text);
-            }
+    async fn wait_until_up(mut self) -> (Self, String) {
+        match self.child.wait_until_up(READY).await {
+            Ok(table) => (self, table),
+            Err(error) => panic!("`up` does not serve: {error}: {}", self.kill().await),
         }
-        None
     }
 
     /// kill -9; what it had said on its standard error.
     pub(crate) async fn kill(mut self) -> String {
-        self.child.kill().await.expect("kill");
+        self.child.kill().await;
         self.errors.await.expect("read errors")
     }
 
     /// Ctrl-C, and how it ended.
     pub(crate) async fn interrupt(mut self) -> (ExitStatus, String) {
-        let id = self.child.id().expect("still running").to_string();
-        let kill = format!("kill -INT {id}");
-        let sent = Command::new("sh").args(["-c", &kill]).status().await;
-        assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
-        let ended = tokio::time::timeout(READY, self.child.wait()).await;
-        let status = ended.expect("ends in time").expect("wait");
+        self.child.signal("INT").expect("send the signal");
+        let status = self.child.wait(READY).await.expect("ends in time");
         (status, self.errors.await.expect("read errors"))
     }
 
     /// Sends SIGSTOP. The process keeps its sockets, but no longer responds.
     pub(crate) async fn freeze(&self) {
-        self.signal("STOP").await;
-        // The other threads keep serving until the thread that got the signal is scheduled.
-        let status = format!("/proc/{}/status", self.child.id().expect("still running"));
-        let is_active = |status: String| !status.contains("State:\tT");
-        while std::fs::read_to_string(&status).is_ok_and(is_active) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    }
-
-    /// Lets a frozen process continue.
-    pub(crate) async fn thaw(&self) {
-        self.signal("CONT").await;
-    }
-
-    async fn signal(&self, name: &str) {
-        let kill = format!("kill -{name} {}", self.child.id().expect("still running"));
-        let sent = Command::new("sh").args(["-c", &kill]).status().await;
-        assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
+        self.child.freeze().await.expect("freeze");
     }
 
     /// Whether it still runs.
     pub(crate) fn running(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
+        self.child.is_running()
     }
+}
+
+/// Returns the binary, without the user's `temporal` profiles, variables and log filter.
+pub(crate) fn meridian() -> Program {
+    meridian_in(Path::new("."), &[])
+}
+
+/// Like [`meridian`], with a working directory and further variables.
+pub(crate) fn meridian_in(dir: &Path, environment: &[(&str, String)]) -> Program {
+    let dir = dir.to_owned();
+    let environment: Vec<_> = environment
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.clone()))
+        .collect();
+    Program::new(move || {
+        let mut command = isolated(env!("CARGO_BIN_EXE_meridian")).into_std();
+        command.current_dir(&dir).env_remove("RUST_LOG");
+        command.envs(environment.clone());
+        command
+    })
 }
 
 /// Returns a command that does not see the user's `temporal` profiles and variables.
@@ -187,37 +152,15 @@ pub(crate) async fn code_of(
     environment: &[(&str, String)],
     arguments: &[&str],
 ) -> (Option<i32>, String, String) {
-    let output = isolated(env!("CARGO_BIN_EXE_meridian"))
-        .args(arguments)
-        .current_dir(dir)
-        .envs(environment.iter().map(|(name, value)| (*name, value)))
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output();
-    let output = tokio::time::timeout(READY, output).await;
+    let program = meridian_in(dir, environment);
+    let output = tokio::time::timeout(READY, program.run(arguments)).await;
     let output = output.expect("ends in time").expect("run the binary");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (
-        output.status.code(),
-        text(&output.stdout),
-        text(&output.stderr),
-    )
+    (output.code, output.stdout, output.stderr)
 }
 
-/// A port nobody listens on, below those that outgoing connections get theirs from, so that a process has
-/// it back after a restart.
+/// Returns a free port.
 pub(crate) fn port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = 15_000 + (std::process::id() % 15_000) as u16;
-    loop {
-        // `up` also binds ports 3, 10, 100, 103 and 110 above its base. None of these distances is
-        // a multiple of 13, so no other test is given one of those ports.
-        let n = NEXT.fetch_add(1, Ordering::Relaxed) % 1_231;
-        let port = 15_000 + (first - 15_000 + 13 * n) % (13 * 1_231);
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
+    scenarios_launcher::free_port().expect("a port")
 }
 
 /// Connections to frontends, whether or not they are up now.

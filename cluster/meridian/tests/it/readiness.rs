@@ -3,12 +3,13 @@
 
 use std::time::{Duration, Instant};
 
+use scenarios_launcher::Cluster;
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
 };
 
-use crate::{postgres::Postgres, process::run, roles::Node};
+use crate::{postgres, roles::create_cluster};
 
 const WORKFLOWS: &str = "temporal.api.workflowservice.v1.WorkflowService";
 /// How long a change may take to be seen, on a busy machine.
@@ -49,17 +50,17 @@ async fn asked(channel: &Channel, service: &str) -> Option<ServingStatus> {
     Some(answer.into_inner().status())
 }
 
-/// Waits until the node says this, and this of why it is not ready.
-async fn tells(node: &Node, expected: &Told, why: &str) {
-    let at = format!("http://127.0.0.1:{}", node.grpc);
+/// Waits until the frontend says this, and this of why it is not ready.
+async fn tells(cluster: &Cluster, expected: &Told, why: &str) {
+    let at = format!("http://{}", cluster.address());
     let channel = Endpoint::from_shared(at)
         .expect("an address")
         .connect_lazy();
     let begun = Instant::now();
     loop {
         let (live, ready) = (
-            node.get("/health/live").await,
-            node.get("/health/ready").await,
+            cluster.get(0, "/health/live").await,
+            cluster.get(0, "/health/ready").await,
         );
         let told = Told {
             live: live.starts_with("HTTP/1.1 200"),
@@ -80,29 +81,20 @@ async fn tells(node: &Node, expected: &Told, why: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frontend_without_owners_or_without_store_lives_and_is_not_ready() {
-    let Some(postgres) = Postgres::start() else {
+    let Some(postgres) = postgres::start().await else {
         return;
     };
     let dir = tempfile::tempdir().expect("folder");
-    let store = postgres.datastore();
-    let first = crate::process::port();
-    let mut frontend = Node::new("frontend", dir.path(), first, first, &store);
-    let at = crate::process::port();
-    let mut history = Node::new("history", dir.path(), at, first, &store);
-    let (set_up, _, errors) = run(&["schema", "setup", "--config", &frontend.config]).await;
-    assert!(set_up, "{errors}");
-    frontend.start();
+    let mut cluster = create_cluster(dir.path(), &postgres, &["frontend", "history"]).await;
+    cluster.hosts[0].start().unwrap();
     tells(
-        &frontend,
+        &cluster,
         &LIVE,
         "no history host is available to own shards",
     )
     .await;
-    history.start();
-    tells(&frontend, &READY, "ready").await;
+    cluster.hosts[1].start().unwrap();
+    tells(&cluster, &READY, "ready").await;
     drop(postgres);
-    tells(&frontend, &LIVE, "cannot be reached").await;
-    for node in [frontend, history] {
-        node.process.expect("runs").kill().await;
-    }
+    tells(&cluster, &LIVE, "cannot be reached").await;
 }

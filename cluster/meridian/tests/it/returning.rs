@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use scenarios_launcher::{Cluster, ClusterPlan, Postgres};
 use scenarios_load::{
     client::{Client, Whose},
     script::payloads,
@@ -14,91 +15,24 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
 use crate::{
-    postgres::Postgres,
-    process::{NAMESPACE, Process, connections, port, run},
+    postgres,
+    process::{NAMESPACE, connections, meridian},
 };
 
 /// How long one condition may take, on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-struct Cluster {
-    port: u16,
-    config: String,
+fn client(cluster: &Cluster) -> Client {
+    Client::new(connections(&[cluster.address().port()]), NAMESPACE, "queue")
 }
 
-impl Cluster {
-    /// Writes the configuration and creates the schema, on SQLite unless `postgres` is given.
-    async fn create(dir: &Path, name: &str, version: i64, postgres: Option<&Postgres>) -> Self {
-        let sqlite = json!({ "pluginName": "sqlite", "databaseName": dir.join(name) });
-        let frontend = port();
-        let service = |grpc: u16| json!({ "rpc": { "grpcPort": grpc, "membershipPort": port(), "bindOnIP": "127.0.0.1" } });
-        let config = json!({
-            "persistence": {
-                "numHistoryShards": 2,
-                "defaultStore": "main",
-                "datastores": { "main": { "sql": postgres.map_or(sqlite, Postgres::datastore) } },
-            },
-            "global": { "membership": { "broadcastAddress": "127.0.0.1" } },
-            "services": {
-                "frontend": service(frontend),
-                "history": service(port()),
-                "matching": service(port()),
-                "worker": service(port()),
-            },
-            "clusterMetadata": {
-                "enableGlobalNamespace": true,
-                "failoverVersionIncrement": 100,
-                "masterClusterName": "west",
-                "currentClusterName": name,
-                "clusterInformation": { name: {
-                    "enabled": true,
-                    "initialFailoverVersion": version,
-                    "rpcAddress": format!("127.0.0.1:{frontend}"),
-                }},
-            },
-            "dcRedirectionPolicy": { "policy": "all-apis-forwarding" },
-            "dynamicConfigClient": { "filepath": dir.join("settings.yaml") },
-        });
-        let file = dir.join(format!("{name}.yaml")).display().to_string();
-        std::fs::write(&file, config.to_string()).expect("write");
-        let (is_done, _, errors) = run(&["schema", "upgrade", "--config", &file]).await;
-        assert!(is_done, "{errors}");
-        Self {
-            port: frontend,
-            config: file,
-        }
-    }
+async fn start_workflow(cluster: &Cluster, id: &str) -> Result<String, tonic::Status> {
+    client(cluster).start(id, id, &payloads("{}".into())).await
+}
 
-    fn start(&self) -> Process {
-        Process::start(&["server", "--config", &self.config])
-    }
-
-    async fn cli(&self, line: &str) -> (bool, String) {
-        let line = format!("{line} --address 127.0.0.1:{}", self.port);
-        let (is_done, output, errors) = run(&Vec::from_iter(line.split(' '))).await;
-        (is_done, output + &errors)
-    }
-
-    async fn until_done(&self, line: &str) -> String {
-        until(async || match self.cli(line).await {
-            (true, output) => Ok(output),
-            (false, output) => Err(output),
-        })
-        .await
-    }
-
-    async fn start_workflow(&self, id: &str) -> Result<String, tonic::Status> {
-        self.client().start(id, id, &payloads("{}".into())).await
-    }
-
-    /// Waits for this cluster's own copy of a run, and returns the version of its first event.
-    async fn version_of(&self, id: &str, run: &str) -> i64 {
-        until(async || self.client().history(id, run, Whose::Own).await).await[0].version
-    }
-
-    fn client(&self) -> Client {
-        Client::new(connections(&[self.port]), NAMESPACE, "queue")
-    }
+/// Waits for the cluster's own copy of a run, and returns the version of its first event.
+async fn version_of(cluster: &Cluster, id: &str, run: &str) -> i64 {
+    until(async || client(cluster).history(id, run, Whose::Own).await).await[0].version
 }
 
 async fn until<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T, E>) -> T {
@@ -112,21 +46,33 @@ async fn until<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T
     }
 }
 
-/// Starts west, which is active, and east.
-async fn pair(dir: &Path, postgres: Option<&Postgres>, settings: Value) -> [(Cluster, Process); 2] {
+/// Starts west, which is active, and east. Both use SQLite, unless `postgres` is given for west.
+async fn pair(dir: &Path, postgres: Option<&Postgres>, settings: Value) -> [Cluster; 2] {
     std::fs::write(dir.join("settings.yaml"), settings.to_string()).expect("write");
-    let west = Cluster::create(dir, "west", 1, postgres).await;
-    let east = Cluster::create(dir, "east", 2, None).await;
-    let processes = (west.start(), east.start());
-    for (from, to) in [(&west, east.port), (&east, west.port)] {
-        let line = format!("cluster upsert --frontend-address 127.0.0.1:{to}");
-        from.until_done(&line).await;
-    }
-    west.until_done("namespace register -n default --clusters west,east --active-cluster west")
-        .await;
-    west.until_done("namespace switchover --to east --dry-run")
-        .await;
-    [(west, processes.0), (east, processes.1)]
+    let start = async |name: &str, version, store| {
+        let plan = ClusterPlan {
+            store,
+            overrides: json!({
+                "clusterMetadata": { "failoverVersionIncrement": 100 },
+                "dynamicConfigClient": { "filepath": dir.join("settings.yaml") },
+            }),
+            ..ClusterPlan::new(name, version)
+        };
+        let mut cluster = Cluster::create(meridian(), dir, plan).unwrap();
+        cluster.run_schema("upgrade").await.unwrap();
+        cluster.start().unwrap();
+        cluster
+    };
+    let west = start("west", 1, postgres.map(postgres::datastore)).await;
+    let east = start("east", 2, None).await;
+    west.connect(&east).await.unwrap();
+    west.retry_cli("namespace register -n default --clusters west,east --active-cluster west")
+        .await
+        .unwrap();
+    west.retry_cli("namespace switchover --to east --dry-run")
+        .await
+        .unwrap();
+    [west, east]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -136,73 +82,77 @@ async fn a_deposed_cluster_asks_its_peer_before_it_writes() {
         "history.peerCheckTimeout": [{ "value": "10m" }],
         "frontend.preflightProbeTimeout": [{ "value": "8s" }],
     });
-    let [(west, west_process), (east, east_process)] = pair(dir.path(), None, patient).await;
+    let [mut west, east] = pair(dir.path(), None, patient).await;
 
-    west_process.kill().await;
-    east.until_done("namespace failover --to east").await;
-    east_process.freeze().await;
-    let west_process = west.start();
-    west.until_done("namespace describe").await;
-    west.start_workflow("restarted")
+    west.kill().await;
+    east.retry_cli("namespace failover --to east")
+        .await
+        .unwrap();
+    east.hosts[0].freeze().await.unwrap();
+    west.start().unwrap();
+    west.retry_cli("namespace describe").await.unwrap();
+    start_workflow(&west, "restarted")
         .await
         .expect_err("east has not responded");
-    east_process.thaw().await;
-    let run = until(async || west.start_workflow("restarted").await).await;
-    assert_eq!(east.version_of("restarted", &run).await, 2);
+    east.hosts[0].thaw().unwrap();
+    let run = until(async || start_workflow(&west, "restarted").await).await;
+    assert_eq!(version_of(&east, "restarted", &run).await, 2);
 
     // The failover waits eight seconds for east, which makes the freeze a long one.
-    east_process.freeze().await;
-    west.until_done("namespace failover --to west").await;
-    west_process.freeze().await;
-    east_process.thaw().await;
-    east.start_workflow("thawed")
+    east.hosts[0].freeze().await.unwrap();
+    west.retry_cli("namespace failover --to west")
+        .await
+        .unwrap();
+    west.hosts[0].freeze().await.unwrap();
+    east.hosts[0].thaw().unwrap();
+    start_workflow(&east, "thawed")
         .await
         .expect_err("west has not responded");
-    west_process.thaw().await;
-    let run = until(async || east.start_workflow("thawed").await).await;
-    assert_eq!(west.version_of("thawed", &run).await, 101);
+    west.hosts[0].thaw().unwrap();
+    let run = until(async || start_workflow(&east, "thawed").await).await;
+    assert_eq!(version_of(&west, "thawed", &run).await, 101);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replication_resumes_after_an_operator_resumes_on_a_stale_postgres_replica() {
-    let Some(mut postgres) = Postgres::start() else {
+    let Some(mut postgres) = postgres::start().await else {
         return;
     };
     let dir = tempfile::tempdir().expect("folder");
-    let [(west, _process), (east, east_process)] =
-        pair(dir.path(), Some(&postgres), json!({})).await;
-    postgres.create_lagging_replica();
-    let lost = until(async || west.start_workflow("lost").await).await;
-    assert_eq!(east.version_of("lost", &lost).await, 1);
+    let [west, mut east] = pair(dir.path(), Some(&postgres), json!({})).await;
+    let replica = postgres.create_replica().await.unwrap();
+    let lost = until(async || start_workflow(&west, "lost").await).await;
+    assert_eq!(version_of(&east, "lost", &lost).await, 1);
     until_replica_is_stale(&postgres).await;
-    east_process.kill().await;
-    postgres.promote_replica();
+    east.kill().await;
+    postgres.fail_over_to(replica).await.unwrap();
 
-    until(
-        async || match west.cli("replication status --streams-only").await {
-            (false, output) if output.contains("state: waiting-for-peers") => Ok(()),
-            other => Err(other),
-        },
-    )
+    let read_status = async || west.cli("replication status --streams-only").await.unwrap();
+    until(async || {
+        let status = read_status().await;
+        let is_waiting = !status.is_success() && status.text().contains("state: waiting-for-peers");
+        if is_waiting { Ok(()) } else { Err(status) }
+    })
     .await;
-    west.start_workflow("new")
+    start_workflow(&west, "new")
         .await
         .expect_err("writes are paused");
-    west.until_done("namespace failover --to west --accept-unknown")
-        .await;
-    let new = until(async || west.start_workflow("new").await).await;
-    let (_, status) = west.cli("replication status --streams-only").await;
+    west.retry_cli("namespace failover --to west --accept-unknown")
+        .await
+        .unwrap();
+    let new = until(async || start_workflow(&west, "new").await).await;
+    let status = read_status().await.text();
     assert!(!status.contains("are paused"), "{status}");
 
-    let _process = east.start();
-    assert_eq!(east.version_of("new", &new).await, 101);
-    assert_eq!(west.version_of("lost", &lost).await, 1);
-    west.until_done("replication status").await;
+    east.start().unwrap();
+    assert_eq!(version_of(&east, "new", &new).await, 101);
+    assert_eq!(version_of(&west, "lost", &lost).await, 1);
+    west.retry_cli("replication status").await.unwrap();
 }
 
 /// Waits for three more counts in the primary, of which east has then recorded at least two.
 async fn until_replica_is_stale(postgres: &Postgres) {
-    let url = format!("postgres://meridian@127.0.0.1:{}/meridian", postgres.port());
+    let url = postgres.url("meridian");
     let mut connection = PgConnection::connect(&url).await.expect("connect");
     let mut first = None;
     until(async || {

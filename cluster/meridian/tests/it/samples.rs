@@ -9,7 +9,7 @@ use std::{
 use tokio::process::Command;
 
 use crate::{
-    postgres::Postgres,
+    postgres,
     process::{Process, port, run_in, run_with},
 };
 
@@ -139,7 +139,7 @@ async fn the_sample_of_one_node_serves() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_sample_of_several_processes_serves() {
-    let Some(postgres) = Postgres::start() else {
+    let Some(postgres) = postgres::start().await else {
         return;
     };
     let dir = tempfile::tempdir().expect("folder");

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use crate::{
-    postgres::Postgres,
+    postgres,
     process::{Process, code_of, port},
 };
 
@@ -68,9 +68,9 @@ async fn no_secret_is_ever_told() {
     let certs = ["certs", "issue", "--dir", "certs", "--clusters", "west"];
     let (code, _, errors) = code_of(dir, &[], &certs).await;
     assert_eq!(code, Some(0), "{errors}");
-    let (frontend, metrics, database) = (port(), port(), Postgres::start());
+    let (frontend, metrics, database) = (port(), port(), postgres::start().await);
     let mut datastore = match &database {
-        Some(postgres) => postgres.datastore(),
+        Some(postgres) => postgres::datastore(postgres),
         None => json!({ "pluginName": "sqlite", "databaseName": dir.join("x.db") }),
     };
     datastore["passwordFile"] = json!(dir.join("password"));

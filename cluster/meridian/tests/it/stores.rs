@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
 use crate::{
-    postgres::Postgres,
+    postgres,
     process::{NAMESPACE, Process, connections, port, run, wait_for_namespace},
     roles::register_namespace,
 };
@@ -83,20 +83,20 @@ async fn start_one(dir: &Path, frontend: u16, config: &Value, workflow: &str, co
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn visibility_lies_where_the_configuration_says() {
-    let Some(postgres) = Postgres::start() else {
+    let Some(postgres) = postgres::start().await else {
         return;
     };
     let connect = async |database: &str| {
-        let url = format!(
-            "postgres://meridian@127.0.0.1:{}/{database}",
-            postgres.port()
-        );
+        let url = postgres.url(database);
         PgConnection::connect(&url).await.expect("connect")
     };
     let created = sqlx::query("CREATE DATABASE second");
     let created = created.execute(&mut connect("meridian").await).await;
     created.expect("create");
-    let (first, mut second) = (postgres.datastore(), postgres.datastore());
+    let (first, mut second) = (
+        postgres::datastore(&postgres),
+        postgres::datastore(&postgres),
+    );
     second["databaseName"] = "second".into();
     let dir = tempfile::tempdir().expect("folder");
     let file = dir.path().join("runs.db");

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{
     dead_letters, headers,
-    process::{Output, Program, Server, free_port, http_get, repository},
+    process::{Output, Program, Server, http_get, repository},
 };
 
 /// Workflows that the active cluster completes before its metrics are scraped.
@@ -66,7 +66,8 @@ pub fn observe(program: &Program) -> Observed {
 
 fn offline_commands(program: &Program, folder: &std::path::Path, seen: &mut Observed) {
     std::fs::write(folder.join("bad"), "unknown: key").expect("write a file");
-    let closed = format!("--address 127.0.0.1:{} -o json", free_port());
+    let port = scenarios_launcher::free_port().expect("a port");
+    let closed = format!("--address 127.0.0.1:{port} -o json");
     for (command, flags, situation) in [
         ("namespace list", "--unknown -o json", "unknown flag"),
         ("namespace list", closed.as_str(), "server unreachable"),

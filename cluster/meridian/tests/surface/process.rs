@@ -1,14 +1,15 @@
-//! Runs the binary: commands to completion, and servers on loopback ports.
+//! Blocking calls to the binary and its servers, because the surface is collected in a `LazyLock`.
 
 use std::{
-    fs::File,
     io::{Read, Write},
-    net::{TcpListener, TcpStream, UdpSocket},
+    net::TcpStream,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
+    process::Command,
     time::{Duration, Instant},
 };
+
+use scenarios_launcher::{Cluster, ClusterPlan, free_port};
+use serde_json::json;
 
 /// How long a server may take to reach a state on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(120);
@@ -20,7 +21,7 @@ pub fn repository() -> PathBuf {
 
 /// A `meridian` binary.
 #[derive(Clone)]
-pub struct Program(PathBuf);
+pub struct Program(scenarios_launcher::Program);
 
 /// The result of a command.
 #[derive(Debug)]
@@ -33,8 +34,7 @@ pub struct Output {
 /// A one-process cluster on SQLite. Dropping it kills the process.
 pub struct Server {
     program: Program,
-    child: Child,
-    log: PathBuf,
+    cluster: Cluster,
     pub database: PathBuf,
     pub address: String,
     pub metrics_port: u16,
@@ -43,15 +43,12 @@ pub struct Server {
 
 impl Program {
     pub fn current() -> Self {
-        Self(env!("CARGO_BIN_EXE_meridian").into())
-    }
-
-    fn command(&self) -> Command {
-        let mut command = Command::new(&self.0);
-        // Variables would change defaults, and a narrow terminal would wrap the help.
-        command.env_clear().env("COLUMNS", "10000");
-        command.stdin(Stdio::null());
-        command
+        Self(scenarios_launcher::Program::new(|| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+            // Variables would change defaults, and a narrow terminal would wrap the help.
+            command.env_clear().env("COLUMNS", "10000");
+            command
+        }))
     }
 
     /// Runs a command line whose arguments contain no spaces.
@@ -60,7 +57,7 @@ impl Program {
     }
 
     pub fn run_in(&self, folder: &Path, line: &str) -> Output {
-        let mut command = self.command();
+        let mut command = self.0.command();
         let output = command.current_dir(folder).args(line.split_whitespace());
         let output = output.output().expect("run the binary");
         Output {
@@ -71,44 +68,20 @@ impl Program {
     }
 
     /// Starts the cluster `name` in `folder`, and waits until it serves.
-    pub fn serve(&self, folder: &Path, name: &str, initial_version: u32) -> Server {
-        let (grpc_port, metrics_port, http_port) = (free_port(), free_port(), free_port());
-        let address = format!("127.0.0.1:{grpc_port}");
-        let ports = |grpc| format!("grpcPort: {grpc}, membershipPort: {}", free_port());
-        let mut services = String::new();
-        for role in ["history", "matching", "worker"] {
-            services += &format!("  {role}: {{ rpc: {{ {} }} }}\n", ports(free_port()));
-        }
-        let frontend = ports(grpc_port);
-        let config = format!(
-            "
-persistence:
-  numHistoryShards: 2
-  datastores: {{ default: {{ sql: {{ pluginName: sqlite, databaseName: {name}.db }} }} }}
-global: {{ metrics: {{ prometheus: {{ listenAddress: '127.0.0.1:{metrics_port}' }} }} }}
-services:
-{services}  frontend: {{ rpc: {{ {frontend}, httpPort: {http_port} }} }}
-clusterMetadata:
-  enableGlobalNamespace: true
-  masterClusterName: west
-  currentClusterName: {name}
-  clusterInformation:
-    {name}: {{ enabled: true, initialFailoverVersion: {initial_version} }}
-"
-        );
-        let (file, log) = (format!("{name}.yaml"), folder.join(format!("{name}.log")));
-        std::fs::write(folder.join(&file), config).expect("write the configuration");
-        let mut command = self.command();
-        command.current_dir(folder).args(["server", "-c", &file]);
-        command.stderr(File::create(&log).expect("create the log"));
+    pub fn serve(&self, folder: &Path, name: &str, initial_version: usize) -> Server {
+        let http_port = free_port().expect("a port");
+        let mut plan = ClusterPlan::new(name, initial_version);
+        plan.overrides =
+            json!({ "services": { "frontend": { "rpc": { "httpPort": http_port } } } });
+        let mut cluster = Cluster::create(self.0.clone(), folder, plan).expect("a cluster");
+        cluster.start().expect("start the server");
         let server = Server {
             program: self.clone(),
-            child: command.spawn().expect("start the server"),
             database: folder.join(format!("{name}.db")),
-            log,
-            address,
-            metrics_port,
+            address: cluster.address().to_string(),
+            metrics_port: cluster.metrics[0].port(),
             http_port,
+            cluster,
         };
         server.wait_for("namespace list", |_| true);
         server
@@ -134,18 +107,10 @@ impl Server {
             assert!(
                 started.elapsed() < PATIENCE,
                 "`{line}` timed out: {output:?}\n{}",
-                std::fs::read_to_string(&self.log).unwrap_or_default()
+                self.cluster.hosts[0].read_log().unwrap_or_default()
             );
             std::thread::sleep(Duration::from_millis(100));
         }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Both fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -160,18 +125,4 @@ pub fn http_get(port: u16, path: &str) -> Option<String> {
     let response = String::from_utf8_lossy(&response);
     let (head, body) = response.split_once("\r\n\r\n")?;
     head.starts_with("HTTP/1.1 200").then(|| body.to_owned())
-}
-
-/// Returns an unused port, counting up from `MERIDIAN_TEST_PORTS`. The default range is below the
-/// ports of outgoing connections, which could take a port before the server binds it.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = std::env::var("MERIDIAN_TEST_PORTS").map(|n| n.parse().expect("a port"));
-    let first: u16 = first.unwrap_or(10_000 + (std::process::id() % 90) as u16 * 50);
-    loop {
-        let at = ("127.0.0.1", first + NEXT.fetch_add(1, Ordering::Relaxed));
-        if TcpListener::bind(at).is_ok() && UdpSocket::bind(at).is_ok() {
-            return at.1;
-        }
-    }
 }

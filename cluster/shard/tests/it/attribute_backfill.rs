@@ -104,7 +104,7 @@ fn rows_with(world: &World, field: &str) -> usize {
 async fn registration_indexes_old_runs_despite_bad_ones() {
     let world = world_with_old_runs().await;
     start_with_name(&world, "wrong-type", SearchAttributeValue::Int(7)).await;
-    *world.faults.corrupt.lock() = Some("w3");
+    *world.faults.unreadable.lock() = Some("w3");
     set_attributes(&world, 1, &[("Keyword01", "CustomerId")]);
     until("indexed", || rows_with(&world, "Keyword01") == RUNS - 1).await;
     assert!(!row_has(&world, "wrong-type", "Keyword01"));
@@ -116,9 +116,9 @@ async fn registration_indexes_old_runs_despite_bad_ones() {
 async fn interrupted_backfill_resumes_after_a_crash() {
     let world = world_with_old_runs().await;
     world.shards.shard(ShardId::new(1)).await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     set_attributes(&world, 1, &[("Keyword01", "CustomerId")]);
-    let is_committing = || world.faults.waiting.load(Ordering::SeqCst) > 0;
+    let is_committing = || world.faults.commits.waiting() > 0;
     until("the first page", is_committing).await;
     assert!(rows_with(&world, "Keyword01") < RUNS);
     let world = world.crash().await;

@@ -1,20 +1,17 @@
 //! The commit path: what waits for what, and what every way to fail does to whom.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use cluster_core::{Durability, Refusal, Transition, component::signal::Signal};
 use cluster_runtime::Clock;
 use cluster_shard::{ReadError, ShardError, TxnError, UpdateError};
 use futures::future::join_all;
 use proto_ids::{EventId, NamespaceId, RunKey, Timestamp, WorkflowId};
+use schema_conformance::faults::Fault;
 use tokio::sync::oneshot;
 
-use crate::{
-    faults::Fault,
-    world::{NS, World, is_duplicate, key, namespace, quick, start_task, stays_pending, until},
+use crate::world::{
+    NS, World, is_duplicate, key, namespace, quick, start_task, stays_pending, until,
 };
 
 /// Invariants 1 and 4: no answer, no dispatch, no read before the commit; and yet the next transaction
@@ -27,8 +24,8 @@ async fn nothing_is_told_before_its_commit() {
         world.seen.dispatched("w") == 1
     })
     .await;
-    world.faults.close();
-    let before = world.faults.commits();
+    world.faults.commits.close();
+    let before = world.faults.commits.passed();
     let mut first = Box::pin(world.signal("w", "1"));
     stays_pending(&mut first).await;
     let mut second = Box::pin(world.signal("w", "2"));
@@ -42,7 +39,7 @@ async fn nothing_is_told_before_its_commit() {
     stays_pending(&mut other).await;
     stays_pending(&mut read).await;
     assert_eq!(world.seen.dispatched("other"), 0);
-    world.faults.open();
+    world.faults.commits.open();
     assert_eq!(first.await.unwrap().next_event_id, EventId::new(4));
     assert_eq!(second.await.unwrap().next_event_id, EventId::new(5));
     assert!(
@@ -53,9 +50,9 @@ async fn nothing_is_told_before_its_commit() {
     assert_eq!(read.await.unwrap(), 2);
     // The first signal went alone; what gathered behind it was one batch (and queue positions another).
     assert!(
-        world.faults.commits() - before <= 4,
+        world.faults.commits.passed() - before <= 4,
         "{}",
-        world.faults.commits() - before
+        world.faults.commits.passed() - before
     );
     until("the other is dispatched", || {
         world.seen.dispatched("other") == 1
@@ -68,17 +65,14 @@ async fn nothing_is_told_before_its_commit() {
 async fn updates_of_one_run_share_a_batch() {
     let world = World::of_one_shard();
     world.start("w").await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     let ids: Vec<_> = (0..100).map(|n| n.to_string()).collect();
     let signals = ids.iter().map(|id| Box::pin(world.signal("w", id)));
     let all = join_all(signals);
     let open = async {
-        until("a commit waits", || {
-            world.faults.waiting.load(Ordering::SeqCst) == 1
-        })
-        .await;
+        until("a commit waits", || world.faults.commits.waiting() == 1).await;
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        world.faults.open();
+        world.faults.commits.open();
     };
     let (ended, ()) = tokio::join!(all, open);
     assert!(ended.iter().all(Result::is_ok));
@@ -251,7 +245,7 @@ async fn a_conflict_fails_only_its_own_workflow() {
     let world = World::with(options, namespace(), false);
     world.start("w").await.unwrap();
     world.start("x").await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     let mut plug = Box::pin(world.start("plug"));
     stays_pending(&mut plug).await;
     world.faults.inject(Fault::Conflict("none"));
@@ -259,7 +253,7 @@ async fn a_conflict_fails_only_its_own_workflow() {
     let signals = [("w", "1"), ("x", "1"), ("w", "2")].map(|(w, id)| world.signal(w, id));
     let open = async {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        world.faults.open();
+        world.faults.commits.open();
     };
     let (mut ended, _, ()) = tokio::join!(join_all(signals), plug, open);
     assert!(ended.remove(1).is_ok());
@@ -283,14 +277,14 @@ async fn a_refused_write_is_found_and_fails_alone() {
         .await
         .into_iter()
         .for_each(|r| r.unwrap());
-    world.faults.close();
+    world.faults.commits.close();
     let mut plug = Box::pin(world.start("plug"));
     stays_pending(&mut plug).await;
     *world.faults.poison.lock() = Some("r");
     let signals = join_all(ids.iter().map(|id| world.signal(id, "1")));
     let open = async {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        world.faults.open();
+        world.faults.commits.open();
     };
     let (ended, _, ()) = tokio::join!(signals, plug, open);
     for (id, ended) in ids.iter().zip(ended) {
@@ -313,7 +307,7 @@ async fn a_full_lane_refuses() {
     options.shard_count = 1;
     let world = Arc::new(World::with(options, crate::world::namespace(), false));
     world.start("w").await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     // Transactions can be spawned. One commit may be under way; two wait; the others find no room.
     let (told, mut ends) = tokio::sync::mpsc::unbounded_channel();
     let faults = &world.faults;
@@ -323,7 +317,7 @@ async fn a_full_lane_refuses() {
             let ended = world.start(&n.to_string()).await;
             told.send((n, ended)).expect("somebody listens");
         });
-        let is_in_flight = || faults.waiting.load(Ordering::SeqCst) == 1;
+        let is_in_flight = || faults.commits.waiting() == 1;
         until("a commit is in flight", is_in_flight).await;
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
@@ -333,7 +327,7 @@ async fn a_full_lane_refuses() {
         refused.push(n);
     }
     assert!((3..=4).contains(&refused.len()), "{refused:?}");
-    world.faults.open();
+    world.faults.commits.open();
     for _ in 0..6 - refused.len() {
         let (n, ended) = ends.recv().await.expect("the others end");
         ended.unwrap();
@@ -470,7 +464,7 @@ async fn freeze_is_a_barrier() {
     let world = World::with(crate::world::quick(), crate::world::replicated("a"), true);
     world.start("w").await.unwrap();
     let ns = NamespaceId::from(NS);
-    world.faults.close();
+    world.faults.commits.close();
     let mut accepted = Box::pin(world.signal("w", "1"));
     stays_pending(&mut accepted).await;
     let shard = world.shard("w").await;
@@ -482,7 +476,7 @@ async fn freeze_is_a_barrier() {
     stays_pending(&mut freeze).await;
     let refused = world.signal("w", "2").await.unwrap_err();
     assert!(matches!(refused, UpdateError::Handover(_)), "{refused:?}");
-    world.faults.open();
+    world.faults.commits.open();
     accepted.await.unwrap();
     let top = freeze.await.unwrap();
     let all = shard
@@ -505,7 +499,7 @@ async fn a_hold_that_runs_out_before_it_takes_effect_is_not_given() {
     let world = World::with(crate::world::quick(), crate::world::replicated("a"), true);
     world.start("w").await.unwrap();
     let (ns, shard) = (NamespaceId::from(NS), world.shard("w").await);
-    world.faults.close();
+    world.faults.commits.close();
     let mut accepted = Box::pin(world.signal("w", "1"));
     stays_pending(&mut accepted).await;
     let hold = Duration::from_millis(50);
@@ -516,7 +510,7 @@ async fn a_hold_that_runs_out_before_it_takes_effect_is_not_given() {
         .unwrap_err();
     assert!(matches!(refused, ShardError::Unavailable(_)), "{refused:?}");
     assert!(!world.shards.is_frozen(&ns));
-    world.faults.open();
+    world.faults.commits.open();
     accepted.await.unwrap();
     world.signal("w", "2").await.unwrap();
 }
@@ -534,7 +528,7 @@ async fn a_full_lane_leaves_nothing_behind_a_freeze() {
     world.start("x").await.unwrap();
     let (ns, shard) = (NamespaceId::from(NS), world.shard("w").await);
     world.take_task("w", "poll").await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     // The lane takes a batch to the store, and another write fills it.
     let mut first = Box::pin(world.signal("x", "1"));
     stays_pending(&mut first).await;
@@ -546,7 +540,7 @@ async fn a_full_lane_leaves_nothing_behind_a_freeze() {
             .freeze(&ns, shard.id(), Duration::from_secs(60)),
     );
     stays_pending(&mut freeze).await;
-    world.faults.open();
+    world.faults.commits.open();
     let top = freeze.await.unwrap();
     let tasks = shard.replication_read(0.into(), i64::MAX.into(), 100);
     let of_w = tasks.await.unwrap().into_iter();
@@ -603,12 +597,12 @@ async fn a_deleted_run_stays_deleted() {
     let shard = world.shard("w").await;
     let key = RunKey::new(NS, "w", "");
     let run = shard.read(&key, |w| w.key.clone()).await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     let mut deletion = Box::pin(shard.delete_run(&run));
     stays_pending(&mut deletion).await;
     let mut early = Box::pin(shard.read(&run, |_| ()));
     stays_pending(&mut early).await;
-    world.faults.open();
+    world.faults.commits.open();
     deletion.await.unwrap();
     for read in [early.await, shard.read(&run, |_| ()).await] {
         assert!(matches!(read, Err(ReadError::NotFound)), "{read:?}");

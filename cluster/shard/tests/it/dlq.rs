@@ -6,14 +6,12 @@ use bytes::Bytes;
 use cluster_shard::{DlqEntry, Outcome, TaskDlq};
 use futures::future::join_all;
 use proto_ids::{NamespaceId, ShardId, TaskId};
+use schema_conformance::faults::Fault;
 use schema_store::execution::{
     CommitBatch, Expected, Fence, OutboxRow, RowWrite, RunUpdate, TimerRow,
 };
 
-use crate::{
-    faults::Fault,
-    world::{NS, World, at_once, key, namespace, quick, until},
-};
+use crate::world::{NS, World, at_once, key, namespace, quick, until};
 
 const TRANSFER: i32 = 1;
 const TIMER: i32 = 2;
@@ -319,7 +317,7 @@ async fn a_row_is_kept_by_whoever_dies_before_its_queue_has_passed_it() {
     cut_first_row(&world).await;
     let world = world.crash().await;
     // Nothing has run yet: no position is stored before the row is set aside.
-    world.faults.close();
+    world.faults.commits.close();
     until("set aside", || entries(&world, TRANSFER).len() == 1).await;
     assert_eq!(outbox(&world), 1);
     let world = world.crash().await;
@@ -335,7 +333,7 @@ async fn a_corrupt_run_does_not_hold_its_shard() {
     let world = World::with(one_shard(), namespace(), false);
     world.start("w").await.unwrap();
     until("dispatched", || world.seen.dispatched("w") == 1).await;
-    *world.faults.corrupt.lock() = Some("w");
+    *world.faults.unreadable.lock() = Some("w");
     world.faults.inject(Fault::UnknownNotStored);
     world.signal("w", "s").await.unwrap_err();
     until("set aside", || !entries(&world, TRANSFER).is_empty()).await;
@@ -352,7 +350,7 @@ async fn a_corrupt_run_does_not_hold_its_shard() {
         .retry_from_dlq(&entry)
         .await
         .unwrap_err();
-    *world.faults.corrupt.lock() = None;
+    *world.faults.unreadable.lock() = None;
     let before = world.seen.dispatched("w");
     world.shard("w").await.retry_from_dlq(&entry).await.unwrap();
     until("dispatched again", || world.seen.dispatched("w") > before).await;

@@ -4,7 +4,6 @@ mod attribute_backfill;
 mod change_log;
 mod commits;
 mod dlq;
-mod faults;
 mod late_rows;
 mod ownership;
 mod queues;

@@ -43,7 +43,7 @@ async fn idle_is_silent() {
     let mut last = usize::MAX;
     // Quiet comes by itself once what is done has been trimmed.
     for _ in 0..100 {
-        let now = world.faults.commits();
+        let now = world.faults.commits.passed();
         if now == last {
             break;
         }
@@ -51,7 +51,7 @@ async fn idle_is_silent() {
         tokio::time::sleep(Duration::from_millis(150)).await;
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
-    assert_eq!(world.faults.commits(), last);
+    assert_eq!(world.faults.commits.passed(), last);
 }
 
 /// Retried until it works.

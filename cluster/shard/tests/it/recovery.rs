@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use cluster_core::{TaskKind, component::signal::Signal};
 use futures::future::join_all;
 use proto_ids::{EventId, RunKey, ShardId, TaskId};
+use schema_conformance::faults::Fault;
 use schema_store::observed::{Failure, Observer, Part, observed};
 
 use crate::world::{NS, World, at_once, key, stays_pending, until};
@@ -16,7 +17,7 @@ async fn a_crash_loses_only_what_was_not_answered() {
     let world = World::new();
     world.start("w").await.unwrap();
     world.signal("w", "answered").await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     let mut unanswered = Box::pin(world.signal("w", "unanswered"));
     stays_pending(&mut unanswered).await;
     drop(unanswered);
@@ -64,10 +65,10 @@ async fn started_is_written_behind() {
     let world = World::with(options, crate::world::namespace(), false);
     world.start("w").await.unwrap();
     until("dispatched", || world.seen.dispatched("w") == 1).await;
-    let commits = world.faults.commits();
+    let commits = world.faults.commits.passed();
     let taken = world.take_task("w", "poll").await.unwrap();
     assert_eq!(taken.next_event_id, EventId::new(4));
-    assert_eq!(world.faults.commits(), commits);
+    assert_eq!(world.faults.commits.passed(), commits);
     let page = world.shard("w").await;
     let run = RunKey::new(NS, "w", "");
     let page = page
@@ -226,7 +227,7 @@ async fn what_is_dropped_is_owed_again() {
     world.start("w").await.unwrap();
     until("dispatched", || world.seen.dispatched("w") == 1).await;
     world.take_task("w", "poll").await.unwrap();
-    world.faults.inject(crate::faults::Fault::Conflict("w"));
+    world.faults.inject(Fault::Conflict("w"));
     assert!(world.signal("w", "1").await.is_err());
     until("dispatched again", || world.seen.dispatched("w") == 2).await;
     world.take_task("w", "another poll").await.unwrap();

@@ -4,11 +4,9 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use proto_ids::{ShardId, TaskId};
+use schema_conformance::faults::Fault;
 
-use crate::{
-    faults::Fault,
-    world::{NS, World, at_once, key, namespace, quick, stays_pending, until},
-};
+use crate::world::{NS, World, at_once, key, namespace, quick, stays_pending, until};
 
 fn outbox_is_empty(world: &World) -> bool {
     let shard = ShardId::for_workflow(&NS.into(), &"w".into(), 4);

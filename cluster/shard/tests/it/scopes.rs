@@ -2,12 +2,10 @@
 
 use cluster_runtime::Metrics;
 use futures::future::join_all;
+use schema_conformance::faults::Fault;
 use schema_store::{Atomicity, Capabilities, memory::MemoryStore};
 
-use crate::{
-    faults::Fault,
-    world::{World, namespace, quick},
-};
+use crate::world::{World, namespace, quick};
 
 fn has_failed(metrics: &Metrics) -> bool {
     metrics.text().contains("outcome=\"failed\"")

@@ -8,16 +8,14 @@ use std::{
 use cluster_core::{Task, TaskKind};
 use cluster_shard::{ExecutionMode, Outcome, ShardsOptions, Txn};
 use proto_ids::{TaskId, Timestamp};
+use schema_conformance::faults::Fault;
 use schema_store::{
     execution::{CommitBatch, Expected, Fence, RowWrite, RunUpdate, TimerRow},
     spill::SpillPosition,
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use crate::{
-    faults::Fault,
-    world::{World, at_once, key, namespace, quick, replicated, until},
-};
+use crate::world::{World, at_once, key, namespace, quick, replicated, until};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -123,7 +121,7 @@ async fn a_failover_wakes_a_parked_task_and_the_end_of_a_freeze_does_not() {
 #[tokio::test(start_paused = true)]
 async fn a_new_owner_executes_parked_tasks_if_it_has_missed_the_failover() {
     let world = parked().await;
-    world.faults.close();
+    world.faults.commits.close();
     world.registry.set(vec![replicated("a")]);
     all_are_dispatched(&world.crash().await, 1, 1).await;
 }
@@ -241,7 +239,7 @@ async fn a_damaged_page_becomes_a_dead_letter_and_blocks_no_other() {
     };
     batch.spill.pages.push((before, "damaged".into()));
     store.commit(batch).await.unwrap();
-    world.faults.close();
+    world.faults.commits.close();
     world.registry.set(vec![replicated("a")]);
     let world = world.crash().await;
     all_are_dispatched(&world, 1, 1).await;

@@ -38,11 +38,10 @@ use proto_messages::temporal::api::{
     taskqueue::v1::TaskQueue,
     workflowservice::v1::{RespondWorkflowTaskCompletedRequest, StartWorkflowExecutionRequest},
 };
+use schema_conformance::faults::Faults;
 use schema_conformance::memory_store;
 use schema_store::Store;
 use tokio::sync::Semaphore;
-
-use crate::faults::Faults;
 
 pub const NS: &str = "11111111-2222-3333-4444-555555555555";
 
@@ -246,7 +245,8 @@ impl World {
         clock: Arc<HostClock>,
         around: impl FnOnce(Arc<Seen>) -> Arc<dyn Executor>,
     ) -> Self {
-        let (faults, store) = Faults::new(&base);
+        let mut store = base.clone();
+        let faults = Faults::wrap(&mut store);
         let cluster = |name: &str, connection_enabled| ClusterInfo {
             name: name.into(),
             connection_enabled,
@@ -316,7 +316,7 @@ impl World {
     }
 
     async fn die(&self) {
-        self.faults.close();
+        self.faults.commits.close();
         self.tasks.kill().await;
     }
 

@@ -2,28 +2,23 @@
 
 use std::{
     fs::Permissions,
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
 use futures::future::join_all;
+use scenarios_launcher::{Process, free_port, postgres::Installation};
 use schema_sql::schema_setup;
 use schema_store::{CommitError, visibility::query::Query};
 
-use crate::{
-    acquire,
-    connections::over_tcp,
-    creation,
-    server::{Server, command},
-    write_row,
-};
+use crate::{acquire, connections::over_tcp, creation, server::Server, write_row};
 
 /// A running PgBouncer; stopped when dropped.
 struct Pooler {
-    child: Child,
+    _process: Process,
     port: u16,
     _folder: tempfile::TempDir,
 }
@@ -33,8 +28,8 @@ impl Pooler {
         let folder = tempfile::tempdir().expect("folder");
         let readable = Permissions::from_mode(0o755);
         std::fs::set_permissions(folder.path(), readable).expect("permissions");
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr());
-        let (port, target) = (free.expect("port").port(), server.port);
+        let port = free_port().expect("a port");
+        let target = server.port;
         let file = folder.path().join("pgbouncer.ini");
         let text = format!(
             "[databases]\n* = host=127.0.0.1 port={target} user=meridian\n[pgbouncer]\n\
@@ -42,9 +37,12 @@ impl Pooler {
              {settings}\n"
         );
         std::fs::write(&file, text).expect("write");
-        let child = command(program).arg(file).stderr(Stdio::null()).spawn();
+        // PgBouncer also refuses to run as root.
+        let program = program.canonicalize().expect("an absolute path");
+        let mut command = Installation::find().expect("PostgreSQL").command(program);
+        let process = Process::spawn(command.arg(file).stderr(Stdio::null()));
         let pooler = Self {
-            child: child.expect("pgbouncer"),
+            _process: process.expect("pgbouncer"),
             port,
             _folder: folder,
         };
@@ -54,13 +52,6 @@ impl Pooler {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         pooler
-    }
-}
-
-impl Drop for Pooler {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,12 +1,10 @@
 //! Loads a sample's dumps into new databases and runs its two clusters and its witness on them.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
+use scenarios_launcher::{Cluster, ClusterPlan, Postgres};
 use scenarios_load::connect::Connections;
-use serde_json::{Value, json};
+use serde_json::json;
 use sqlx::{
     AssertSqlSafe, Connection, PgConnection, SqliteConnection, sqlite::SqliteConnectOptions,
 };
@@ -15,12 +13,12 @@ use tonic::transport::Channel;
 
 use super::{Sample, steps, witness::Witness};
 use crate::{
-    postgres::Postgres,
-    process::{Process, connections, port, run},
+    postgres,
+    process::{Process, connections, meridian},
 };
 
 /// The names and initial failover versions that the samples were written with.
-const CLUSTERS: [(&str, i64); 2] = [("west", 1), ("east", 2)];
+const CLUSTERS: [(&str, usize); 2] = [("west", 1), ("east", 2)];
 
 /// Keeps the audit log from expiring as the samples age, shortens backoffs, and keeps a Nexus task
 /// from timing out between its poll and its reply.
@@ -41,9 +39,9 @@ const SHORT_FAILOVER_TIMEOUT: &str = "500ms";
 
 /// The clusters of one sample.
 pub(super) struct Clusters {
-    members: Vec<Cluster>,
+    members: [Member; 2],
     pub(super) witness: Option<Witness>,
-    processes: Mutex<BTreeMap<&'static str, Process>>,
+    witness_process: Mutex<Option<Process>>,
     settings: PathBuf,
     _folder: tempfile::TempDir,
     _archive: Option<Archive>,
@@ -55,10 +53,10 @@ struct Archive {
     folder: tempfile::TempDir,
 }
 
-struct Cluster {
+struct Member {
     name: &'static str,
     port: u16,
-    config: String,
+    cluster: Mutex<Cluster>,
     connections: Connections,
 }
 
@@ -69,42 +67,53 @@ impl Clusters {
         let settings = folder.path().join("settings.yaml");
         let witness = Witness::load(sample, folder.path()).await;
         write_settings(&settings, witness.as_ref(), LONG_FAILOVER_TIMEOUT);
-        let ports = CLUSTERS.map(|(name, _)| (name, port()));
         let archive = sample.manifest["archive"].as_str();
         let archive = archive.map(|path| Archive::create(path, sample.format()));
-        let mut members = Vec::new();
-        for ((name, version), (_, port)) in CLUSTERS.into_iter().zip(ports) {
+        let mut overrides = json!({
+            "log": { "level": "warn" },
+            "clusterMetadata": { "failoverVersionIncrement": 10 },
+            // Each cluster must respond from its own database.
+            "dcRedirectionPolicy": { "policy": "noop" },
+            "dynamicConfigClient": { "filepath": settings, "pollInterval": "500ms" },
+        });
+        if archive.is_some() {
+            let files =
+                json!({ "state": "enabled", "enableRead": true, "provider": { "filestore": {} } });
+            overrides["archival"] = json!({ "history": files, "visibility": files });
+        }
+        let mut members = CLUSTERS.map(|(name, version)| {
+            let mut plan = ClusterPlan::new(name, version);
+            plan.overrides = overrides.clone();
+            plan.store = postgres.map(postgres::datastore);
+            if let Some(store) = &mut plan.store {
+                store["databaseName"] = name.into();
+            }
+            let cluster = Cluster::create(meridian(), folder.path(), plan).unwrap();
+            let port = cluster.address().port();
+            Member {
+                name,
+                port,
+                cluster: Mutex::new(cluster),
+                connections: connections(&[port]),
+            }
+        });
+        let ports = members.each_ref().map(|member| (member.name, member.port));
+        for Member { name, cluster, .. } in &mut members {
             let files = sample.files(name).into_iter();
             let files: Vec<_> = files
                 .map(|(file, text)| (file, relocate(sample, &ports, archive.as_ref(), &text)))
                 .collect();
-            let store = match postgres {
-                Some(postgres) => load_postgres(postgres, name, &files[0].1).await,
-                None => load_sqlite(folder.path(), name, files).await,
-            };
-            let config = folder.path().join(format!("{name}.yaml"));
-            let mut document = configuration(name, version, port, &store, &settings);
-            if archive.is_some() {
-                let files = json!({ "state": "enabled", "enableRead": true, "provider": { "filestore": {} } });
-                document["archival"] = json!({ "history": files, "visibility": files });
+            if let Some(postgres) = postgres {
+                load_postgres(postgres, name, &files[0].1).await;
+                cluster.get_mut().run_schema("upgrade").await.unwrap();
+            } else {
+                load_sqlite(folder.path(), files).await;
             }
-            std::fs::write(&config, document.to_string()).expect("write the configuration");
-            let config = config.to_string_lossy().into_owned();
-            if postgres.is_some() {
-                let (succeeded, _, errors) = run(&["schema", "upgrade", "--config", &config]).await;
-                assert!(succeeded, "{errors}");
-            }
-            members.push(Cluster {
-                name,
-                port,
-                config,
-                connections: connections(&[port]),
-            });
         }
         Self {
             members,
             witness,
-            processes: Mutex::default(),
+            witness_process: Mutex::default(),
             settings,
             _folder: folder,
             _archive: archive,
@@ -113,13 +122,10 @@ impl Clusters {
 
     /// Starts all processes and waits until both clusters serve.
     pub(super) async fn start(&mut self) {
-        if let Some(witness) = &self.witness {
-            self.processes.get_mut().insert("witness", witness.start());
-        }
-        for cluster in &mut self.members {
-            let process = Process::start(&["server", "--config", &cluster.config]);
-            self.processes.get_mut().insert(cluster.name, process);
-            cluster.connections = connections(&[cluster.port]);
+        *self.witness_process.get_mut() = self.witness.as_ref().map(Witness::start);
+        for member in &mut self.members {
+            member.cluster.get_mut().start().unwrap();
+            member.connections = connections(&[member.port]);
         }
         let ready =
             CLUSTERS.map(|(on, _)| json!({ "on": on, "read": "GetClusterInfo", "request": {} }));
@@ -128,8 +134,7 @@ impl Clusters {
 
     /// Kills west, and shortens the time that east waits before it takes over.
     pub(super) async fn fail_west(&self) {
-        let west = self.processes.lock().await.remove("west");
-        let log = west.expect("west is running").kill().await;
+        let log = self.member("west").kill().await;
         assert!(!log.contains("ERROR"), "{log}");
         write_settings(
             &self.settings,
@@ -147,9 +152,11 @@ impl Clusters {
     /// Kills all processes and returns their logs.
     pub(super) async fn logs(&self) -> String {
         let mut logs = String::new();
-        let processes = std::mem::take(&mut *self.processes.lock().await);
-        for (name, process) in processes {
-            logs += &format!("log of {name}:\n{}", process.kill().await);
+        for member in self.members.iter().rev() {
+            logs += &format!("log of {}:\n{}", member.name, member.kill().await);
+        }
+        if let Some(witness) = self.witness_process.lock().await.take() {
+            logs += &format!("log of witness:\n{}", witness.kill().await);
         }
         logs
     }
@@ -162,9 +169,18 @@ impl Clusters {
         self.member(name).connections.channel()
     }
 
-    fn member(&self, name: &str) -> &Cluster {
+    fn member(&self, name: &str) -> &Member {
         let found = self.members.iter().find(|cluster| cluster.name == name);
         found.expect("a cluster of the sample")
+    }
+}
+
+impl Member {
+    /// Kills the cluster and returns its log.
+    async fn kill(&self) -> String {
+        let mut cluster = self.cluster.lock().await;
+        cluster.kill().await;
+        cluster.hosts[0].read_log().unwrap()
     }
 }
 
@@ -236,12 +252,8 @@ fn replace_in_rows(dump: &str, table: &str, old: &str, new: &str) -> String {
     dump.split_inclusive('\n').map(replace).collect()
 }
 
-/// Creates a database from each `.sql` file, copies the other files, and returns the datastore.
-pub(super) async fn load_sqlite(
-    folder: &Path,
-    cluster: &str,
-    files: Vec<(String, String)>,
-) -> Value {
+/// Creates a database from each `.sql` file, and copies the other files.
+pub(super) async fn load_sqlite(folder: &Path, files: Vec<(String, String)>) {
     for (name, text) in files {
         let Some(name) = name.strip_suffix(".sql") else {
             std::fs::write(folder.join(name), text).expect("copy a file");
@@ -256,13 +268,11 @@ pub(super) async fn load_sqlite(
         loaded.await.expect("load the dump");
         database.close().await.expect("close the database");
     }
-    let file = folder.join(format!("{cluster}.db"));
-    json!({ "pluginName": "sqlite", "databaseName": file.to_string_lossy() })
 }
 
-/// Creates a database from the dump and returns the datastore.
-async fn load_postgres(postgres: &Postgres, cluster: &str, dump: &str) -> Value {
-    let create = format!("CREATE DATABASE {cluster}");
+/// Creates a database from the dump.
+async fn load_postgres(postgres: &Postgres, cluster: &str, dump: &str) {
+    postgres.create_database(cluster).await.unwrap();
     // An upgrade keeps the database server. On another server, the cluster would assume a rollback
     // and fetch from its peer whatever it failed to read.
     let dump = format!(
@@ -270,49 +280,8 @@ async fn load_postgres(postgres: &Postgres, cluster: &str, dump: &str) -> Value 
         UPDATE public.queue_ack SET queue = 'timeline/' || system_identifier || '/00000001'
         FROM pg_control_system() WHERE queue LIKE 'timeline/%'"
     );
-    for (database, sql) in [("meridian", create), (cluster, dump)] {
-        let url = format!(
-            "postgres://meridian@127.0.0.1:{}/{database}",
-            postgres.port()
-        );
-        let mut connection = PgConnection::connect(&url).await.expect("connect");
-        let loaded = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection);
-        loaded.await.expect("load the dump");
-    }
-    let mut store = postgres.datastore();
-    store["databaseName"] = cluster.into();
-    store
-}
-
-fn configuration(name: &str, version: i64, frontend: u16, store: &Value, settings: &Path) -> Value {
-    let service = |grpc: u16| json!({ "rpc": { "grpcPort": grpc, "membershipPort": port(), "bindOnIP": "127.0.0.1" } });
-    json!({
-        "log": { "level": "warn" },
-        "persistence": {
-            "numHistoryShards": 2,
-            "defaultStore": "default",
-            "datastores": { "default": { "sql": store } },
-        },
-        "global": { "membership": { "broadcastAddress": "127.0.0.1" } },
-        "services": {
-            "frontend": service(frontend),
-            "history": service(port()),
-            "matching": service(port()),
-            "worker": service(port()),
-        },
-        "clusterMetadata": {
-            "enableGlobalNamespace": true,
-            "failoverVersionIncrement": 10,
-            "masterClusterName": "west",
-            "currentClusterName": name,
-            "clusterInformation": { name: {
-                "enabled": true,
-                "initialFailoverVersion": version,
-                "rpcAddress": format!("127.0.0.1:{frontend}"),
-            }},
-        },
-        // Each cluster must respond from its own database.
-        "dcRedirectionPolicy": { "policy": "noop" },
-        "dynamicConfigClient": { "filepath": settings.to_string_lossy(), "pollInterval": "500ms" },
-    })
+    let url = postgres.url(cluster);
+    let mut connection = PgConnection::connect(&url).await.expect("connect");
+    let loaded = sqlx::raw_sql(AssertSqlSafe(dump)).execute(&mut connection);
+    loaded.await.expect("load the dump");
 }

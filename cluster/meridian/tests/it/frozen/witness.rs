@@ -22,7 +22,7 @@ impl Witness {
         if sample.format() < 5 {
             return None;
         }
-        load_sqlite(folder, "witness", sample.files("witness")).await;
+        load_sqlite(folder, sample.files("witness")).await;
         let database = folder.join("witness.db");
         let frozen = read_register(&database).await;
         assert_eq!(frozen["state"], "in-sync", "the sample is not armed");

@@ -1,19 +1,11 @@
 //! A run that the standby cannot apply blocks only its own namespace's switchover.
 
-use std::sync::Arc;
-
-use async_trait::async_trait;
-use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use proto_replication::meridian::replication::v1::{CompareRunsRequest, RunStanding};
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use replication_peer::wire::DELETED_DETAIL;
 use scenarios_sim::test_env::simulate;
-use schema_store::{
-    Capabilities, CommitError, StoreError,
-    execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
-    memory::MemoryStore,
-    spill::{SpillExtent, SpillPosition},
-};
+use schema_conformance::faults::Faults;
+use schema_store::memory::MemoryStore;
 
 use super::*;
 use crate::cluster::{start_with_worker_on, stop};
@@ -21,18 +13,12 @@ use crate::cluster::{start_with_worker_on, stop};
 /// Enough workflows of each namespace to have some on every shard.
 const WORKFLOWS: usize = 32;
 
-/// Fails every read of a workflow whose id starts with `stuck`, with an error that is retried.
-struct StuckStore {
-    inner: Arc<dyn ExecutionStore>,
-}
-
 #[tokio::test]
 async fn a_stuck_run_blocks_only_its_own_namespace() {
     simulate();
     let mut store = MemoryStore::new().store();
-    store.execution = Arc::new(StuckStore {
-        inner: store.execution,
-    });
+    let faults = Faults::wrap(&mut store);
+    *faults.locked_prefix.lock() = Some("stuck");
     let west = start_with_worker("west", |_| {}).await;
     let east = start_with_worker_on("east", store).await;
     west.connect(&east).await;
@@ -107,105 +93,4 @@ async fn assert_only_deletion_is_confirmed(east: &Cluster, deleted: WorkflowExec
     found.retain(|difference| difference.detail == DELETED_DETAIL);
     let confirmed = Vec::from_iter(found.into_iter().filter_map(|d| d.execution));
     assert_eq!(confirmed, [deleted]);
-}
-
-fn refuse_stuck(workflow_id: &WorkflowId) -> Result<(), StoreError> {
-    match workflow_id.as_str().starts_with("stuck") {
-        true => Err(StoreError::Unavailable("the row is locked".into())),
-        false => Ok(()),
-    }
-}
-
-#[async_trait]
-impl ExecutionStore for StuckStore {
-    fn capabilities(&self) -> Capabilities {
-        self.inner.capabilities()
-    }
-
-    async fn commit(&self, batch: CommitBatch) -> Result<(), CommitError> {
-        self.inner.commit(batch).await
-    }
-
-    async fn commit_happened(
-        &self,
-        shard: ShardId,
-        lane: &str,
-        seq: i64,
-    ) -> Result<bool, StoreError> {
-        self.inner.commit_happened(shard, lane, seq).await
-    }
-
-    async fn run_load(
-        &self,
-        shard: ShardId,
-        key: &RunKey,
-    ) -> Result<Option<RunRecord>, StoreError> {
-        refuse_stuck(&key.workflow_id)?;
-        self.inner.run_load(shard, key).await
-    }
-
-    async fn current_load(
-        &self,
-        shard: ShardId,
-        namespace_id: &NamespaceId,
-        workflow_id: &WorkflowId,
-    ) -> Result<Option<CurrentRecord>, StoreError> {
-        refuse_stuck(workflow_id)?;
-        let inner = &self.inner;
-        inner.current_load(shard, namespace_id, workflow_id).await
-    }
-
-    async fn outbox_read(
-        &self,
-        shard: ShardId,
-        after: TaskId,
-        limit: usize,
-    ) -> Result<Vec<OutboxRow>, StoreError> {
-        self.inner.outbox_read(shard, after, limit).await
-    }
-
-    async fn timer_read(
-        &self,
-        shard: ShardId,
-        after: (Timestamp, TaskId),
-        until: Timestamp,
-        limit: usize,
-    ) -> Result<Vec<TimerRow>, StoreError> {
-        self.inner.timer_read(shard, after, until, limit).await
-    }
-
-    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
-        self.inner.spill_list(shard).await
-    }
-
-    async fn spill_read(
-        &self,
-        after: &SpillPosition,
-        until: i64,
-        limit: usize,
-    ) -> Result<Vec<(i64, bytes::Bytes)>, StoreError> {
-        self.inner.spill_read(after, until, limit).await
-    }
-
-    async fn run_list(
-        &self,
-        shard: ShardId,
-        after: Option<RunKey>,
-        limit: usize,
-    ) -> Result<Vec<RunKey>, StoreError> {
-        self.inner.run_list(shard, after, limit).await
-    }
-
-    async fn run_list_in_namespace(
-        &self,
-        shard: ShardId,
-        namespace_id: &NamespaceId,
-        after: Option<RunKey>,
-        limit: usize,
-    ) -> Result<Vec<RunKey>, StoreError> {
-        (self
-            .inner
-            .run_list_in_namespace(shard, namespace_id, after, limit))
-        .await
-    }
 }

@@ -1,13 +1,13 @@
 //! The two clusters of the benchmark, each in its own process, and the commands sent to them.
 
 use std::{
-    io::{BufRead, BufReader},
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, ensure};
+use scenarios_launcher::{Process, Program};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -18,8 +18,6 @@ pub(super) const NAMESPACE: &str = "default";
 
 /// The distance between the frontend ports of `meridian up`.
 const PORT_STEP: u16 = 100;
-/// The end of the last line that `meridian up` prints when the clusters are connected.
-const READY_LINE: &str = "Ctrl-C drains and stops";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -46,9 +44,6 @@ pub(super) struct Outcome {
     /// Standard error and standard output in one line, for error messages.
     pub text: String,
 }
-
-/// A child process that is killed on drop.
-struct Process(Child);
 
 impl Pair {
     pub(super) async fn start(args: &FailoverBenchArgs) -> anyhow::Result<Self> {
@@ -84,8 +79,7 @@ impl Pair {
             true => (&mut self.west, args.port_base),
             false => (&mut self.east, args.port_base + PORT_STEP),
         };
-        cluster.process.0.kill()?;
-        cluster.process.0.wait()?;
+        cluster.process.kill().await;
         *cluster = Cluster::start(args, self.data.path(), cluster.name, port)?;
         cluster.wait_until_serving().await
     }
@@ -106,11 +100,11 @@ impl Cluster {
     ) -> anyhow::Result<Self> {
         let mut command = up(args, data)?;
         command.args(["--only", name, "--until-input-ends"]);
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
+        let process = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::null()));
         Ok(Self {
             name,
             address: format!("127.0.0.1:{port}"),
-            process: Process(child.with_context(|| format!("cannot start cluster {name}"))?),
+            process: process.with_context(|| format!("cannot start cluster {name}"))?,
         })
     }
 
@@ -118,7 +112,7 @@ impl Cluster {
         let started = Instant::now();
         loop {
             let outcome = self.run("namespace describe").await?;
-            let is_running = self.process.0.try_wait()?.is_none();
+            let is_running = self.process.is_running();
             ensure!(is_running, "cluster {} exited", self.name);
             if outcome.exit_code == Some(0) {
                 return Ok(());
@@ -134,41 +128,34 @@ impl Cluster {
     }
 
     async fn stop(&mut self) -> anyhow::Result<()> {
-        drop(self.process.0.stdin.take());
-        let started = Instant::now();
-        loop {
-            if let Some(status) = self.process.0.try_wait()? {
-                ensure!(
-                    status.success(),
-                    "cluster {} stopped with {status}",
-                    self.name
-                );
-                return Ok(());
-            }
-            let is_in_time = started.elapsed() < STOP_TIMEOUT;
-            ensure!(is_in_time, "cluster {} did not stop", self.name);
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        self.process.close_stdin();
+        let status = self.process.wait(STOP_TIMEOUT).await;
+        let status = status.with_context(|| format!("cluster {} did not stop", self.name))?;
+        ensure!(
+            status.success(),
+            "cluster {} stopped with {status}",
+            self.name
+        );
+        Ok(())
     }
 
     pub(super) fn pid(&self) -> u32 {
-        self.process.0.id()
+        self.process.id()
     }
 
     /// Runs `meridian LINE` against this cluster. The namespace is [`NAMESPACE`] by default.
     pub(super) async fn run(&self, line: &str) -> anyhow::Result<Outcome> {
-        let mut command = meridian()?;
-        command.args(line.split(' '));
-        command.args(["--address", &self.address, "--output", "json"]);
+        let program = meridian()?;
+        let mut arguments = Vec::from_iter(line.split(' '));
+        arguments.extend(["--address", &self.address, "--output", "json"]);
         let started = Instant::now();
-        let output = tokio::task::spawn_blocking(move || command.output()).await?;
+        let output = program.run(&arguments).await?;
         let elapsed = started.elapsed();
-        let output = output.with_context(|| format!("cannot run `meridian {line}`"))?;
-        let text = [&output.stderr, &output.stdout].map(|bytes| String::from_utf8_lossy(bytes));
+        let text = [&output.stderr, &output.stdout];
         Ok(Outcome {
-            exit_code: output.status.code(),
+            exit_code: output.code,
             elapsed,
-            json: serde_json::from_slice(&output.stdout).unwrap_or_default(),
+            json: serde_json::from_str(&output.stdout).unwrap_or_default(),
             text: Vec::from_iter(text.iter().flat_map(|text| text.split_whitespace())).join(" "),
         })
     }
@@ -178,23 +165,16 @@ impl Cluster {
 ///
 /// It fails if a port is in use, so the benchmark never sends a command to another server.
 async fn connect_clusters(args: &FailoverBenchArgs, data: &Path) -> anyhow::Result<()> {
-    let child = up(args, data)?.stdout(Stdio::piped()).spawn();
-    let mut process = Process(child.context("cannot run `meridian up`")?);
-    let output = process.0.stdout.take().context("no standard output")?;
-    let is_ready = tokio::task::spawn_blocking(move || {
-        let mut lines = BufReader::new(output).lines().map_while(Result::ok);
-        lines.any(|line| line.ends_with(READY_LINE))
-    });
-    let is_ready = tokio::time::timeout(START_TIMEOUT, is_ready).await;
+    let mut process = Process::spawn(up(args, data)?.stdout(Stdio::piped()))?;
     ensure!(
-        matches!(is_ready, Ok(Ok(true))),
+        process.wait_until_up(START_TIMEOUT).await.is_ok(),
         "`meridian up` did not start the clusters; if a port is in use, change --port-base"
     );
     Ok(())
 }
 
 fn up(args: &FailoverBenchArgs, data: &Path) -> anyhow::Result<Command> {
-    let mut command = meridian()?;
+    let mut command = meridian()?.command();
     command.args(["up", "--log", "error", "--data"]).arg(data);
     command.args(["--port-base", &args.port_base.to_string()]);
     command.args(["--shards", &args.shards.to_string()]);
@@ -202,18 +182,11 @@ fn up(args: &FailoverBenchArgs, data: &Path) -> anyhow::Result<Command> {
 }
 
 /// This binary, without the user's connection variables and profiles.
-fn meridian() -> anyhow::Result<Command> {
+fn meridian() -> anyhow::Result<Program> {
     let program = std::env::current_exe().context("cannot find this program's file")?;
-    let mut command = Command::new(program);
-    cluster_cli_connection::isolate(&mut command);
-    command.stdin(Stdio::null());
-    Ok(command)
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+    Ok(Program::new(move || {
+        let mut command = Command::new(&program);
+        cluster_cli_connection::isolate(&mut command);
+        command
+    }))
 }
