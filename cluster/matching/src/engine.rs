@@ -3,6 +3,7 @@
 
 mod acquisitions;
 mod adding;
+mod failover;
 mod obsolete;
 mod owners;
 mod probe;

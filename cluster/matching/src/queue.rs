@@ -24,7 +24,7 @@ use std::{
 
 use cluster_runtime::{Overload, clock::SharedClock, overload::QueueBacklog};
 use parking_lot::Mutex;
-use proto_ids::{RangeId, Timestamp};
+use proto_ids::{FailoverVersion, RangeId, Timestamp};
 use proto_messages::temporal::api::taskqueue::v1::TaskQueueConfig;
 use schema_store::task_queue::TaskQueueKey;
 use tokio::{sync::oneshot, time::Instant};
@@ -97,6 +97,8 @@ pub(crate) struct Queue {
     reading: AtomicBool,
     /// Serializes the reads and deletions of stored tasks.
     store_access: tokio::sync::Mutex<()>,
+    /// The version under which the current turn was found. New tasks wait here while it is sought.
+    pub(crate) turn_found_under: tokio::sync::Mutex<FailoverVersion>,
 }
 
 #[derive(Debug)]
@@ -164,6 +166,7 @@ impl Queue {
             }),
             reading: AtomicBool::new(false),
             store_access: Default::default(),
+            turn_found_under: Default::default(),
         }
     }
 
@@ -176,6 +179,12 @@ impl Queue {
         let mut state = self.state.lock();
         state.is_fair = true;
         state.update_turns();
+    }
+
+    /// Whether fairness keys take turns, and tasks are stored.
+    pub(crate) fn has_fair_backlog(&self) -> bool {
+        let state = self.state.lock();
+        state.matcher.turns.is_some() && !state.backlog.is_empty()
     }
 
     /// Adds a waiting poll. The receiver gets a task, or an error when the poll is cancelled or the queue unloads.
@@ -285,12 +294,8 @@ impl Queue {
     }
 
     fn pair(self: &Arc<Self>, state: &mut State, now: Timestamp) {
-        loop {
-            let step = match state.inheritance_pause() {
-                Some(pause) => Step::Wait(now.plus(pause)),
-                None => state.matcher.step(now, Waiting::terms),
-            };
-            match step {
+        while !state.is_paused() {
+            match state.matcher.step(now, Waiting::terms) {
                 Step::Idle => return,
                 Step::Wait(until) => {
                     // One timer does for all who wait.

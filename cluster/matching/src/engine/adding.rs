@@ -17,14 +17,24 @@ use crate::{
 impl Engine {
     /// Takes a task: into the hands of a poller, or into the backlog. Returns whether a poller took it.
     pub(crate) async fn add(
-        &self,
+        self: &Arc<Self>,
         queue: &Arc<Queue>,
         request: AddTaskRequest,
     ) -> Result<AddTaskResponse, Status> {
         if queue.part == Part::Sticky {
             return self.add_sticky(queue, request);
         }
-        if let Some(_arrival) = queue.begin_inherited(&request) {
+        let inherited = queue.begin_inherited(&request);
+        if inherited
+            .as_ref()
+            .is_some_and(|arrival| arrival.began_pause)
+        {
+            self.order_inherited(queue);
+        }
+        if queue.has_fair_backlog() {
+            Box::pin(self.find_current_turn(queue)).await;
+        }
+        if inherited.is_some() {
             let turn = turns::by_age(&request);
             return self.add_to_backlog(queue, request, Some(turn)).await;
         }

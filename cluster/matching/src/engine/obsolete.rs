@@ -11,7 +11,7 @@ use proto_messages::meridian::{history::v1::CheckTaskRequest, matching::v1::AddT
 use tonic::{Code, Status};
 
 use super::{Engine, unreadable};
-use crate::queue::Queue;
+use crate::{queue::Queue, task::priority};
 
 /// One check continues the pass until it has found this many tasks that are still needed.
 const NEEDED_MAX: usize = 250;
@@ -36,15 +36,16 @@ impl Engine {
     }
 
     /// Continues until the first task of each priority is still needed.
-    async fn check_first_tasks(&self, queue: &Arc<Queue>) -> Result<(), Status> {
+    pub(super) async fn check_first_tasks(&self, queue: &Arc<Queue>) -> Result<(), Status> {
         let mut needed = BTreeSet::new();
-        while !queue.has_worker() {
+        loop {
             let mut first = queue.tasks_to_check().into_iter();
-            let Some((position, task)) = first.find(|(at, _)| !needed.contains(at)) else {
+            let Some((position, task)) = first.find(|(_, task)| !needed.contains(&priority(task)))
+            else {
                 break;
             };
             if self.is_needed(queue, &task).await? {
-                needed.insert(position);
+                needed.insert(priority(&task));
             } else {
                 queue.discard(position, &task);
             }

@@ -2,9 +2,9 @@
 //!
 //! Backlogs are not replicated. The new active cluster's shards send the waiting tasks again, all at
 //! once and in no order. These *inherited* tasks are stored by age, and get fair turns only when no
-//! more arrive. Dispatch pauses briefly, or waiting pollers would take whichever tasks arrive first.
+//! more arrive. Dispatch pauses until then, or pollers would take whichever tasks arrive first.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use proto_messages::meridian::matching::v1::AddTaskRequest;
 use tokio::time::Instant;
@@ -27,18 +27,19 @@ pub(super) struct InheritedBacklog {
     /// Tasks that are being stored. Shards send more only as these return.
     storing: usize,
     stored_at: Instant,
+    is_paused: bool,
 }
 
 /// Exists while an inherited task is being stored.
-pub(crate) struct Arrival<'a>(&'a Queue);
+pub(crate) struct Arrival<'a> {
+    queue: &'a Queue,
+    /// If set, the caller must repeat [`Queue::resume_if_ordered`] until it succeeds.
+    pub(crate) began_pause: bool,
+}
 
 impl InheritedBacklog {
-    /// The earliest time at which the backlog can count as complete.
-    fn complete_at(&self) -> Instant {
-        match self.storing {
-            0 => self.stored_at + QUIET,
-            _ => Instant::now() + QUIET,
-        }
+    fn pause_left(&self) -> Duration {
+        PAUSE_MAX.saturating_sub(self.began_at.elapsed())
     }
 }
 
@@ -57,6 +58,7 @@ impl Queue {
                 began_at: now,
                 storing: 0,
                 stored_at: now,
+                is_paused: false,
             })
         });
         if inherited.failover_version < failover_version {
@@ -64,13 +66,34 @@ impl Queue {
             inherited.began_at = now;
         }
         inherited.storing += 1;
-        Some(Arrival(self))
+        let began_pause = !inherited.is_paused && !inherited.pause_left().is_zero();
+        inherited.is_paused |= began_pause;
+        Some(Arrival {
+            queue: self,
+            began_pause,
+        })
+    }
+
+    /// Ends the pause if all tasks have their turns, or its time is up. Returns whether it has ended.
+    pub(crate) fn resume_if_ordered(self: &Arc<Self>) -> bool {
+        // In this order, because a scan that begins clears `needs_reorder`.
+        let is_ordered = !self.needs_reorder() && !self.is_scanning();
+        let mut state = self.state.lock();
+        let is_ready = is_ordered && !state.is_inheriting();
+        if let Some(inherited) = &mut state.inherited {
+            if !is_ready && !inherited.pause_left().is_zero() {
+                return false;
+            }
+            inherited.is_paused = false;
+        }
+        self.pump(&mut state, self.now());
+        true
     }
 }
 
 impl Drop for Arrival<'_> {
     fn drop(&mut self) {
-        if let Some(inherited) = &mut self.0.state.lock().inherited {
+        if let Some(inherited) = &mut self.queue.state.lock().inherited {
             inherited.storing -= 1;
             inherited.stored_at = Instant::now();
         }
@@ -81,15 +104,19 @@ impl State {
     /// Whether more inherited tasks are expected.
     pub(super) fn is_inheriting(&self) -> bool {
         let inherited = self.inherited.as_ref();
-        inherited.is_some_and(|inherited| Instant::now() < inherited.complete_at())
+        inherited
+            .is_some_and(|inherited| 0 < inherited.storing || inherited.stored_at.elapsed() < QUIET)
     }
 
-    /// Returns how long the next task must at least wait for inherited ones. Queries never do.
-    pub(super) fn inheritance_pause(&self) -> Option<Duration> {
-        let inherited = self.inherited.as_ref()?;
-        let next = self.matcher.waiting().next()?;
-        let until = inherited.complete_at().min(inherited.began_at + PAUSE_MAX);
-        let pause = until.saturating_duration_since(Instant::now());
-        (!pause.is_zero() && !next.is_call()).then_some(pause)
+    /// Whether the next task must wait for inherited ones. Queries never do.
+    pub(super) fn is_paused(&self) -> bool {
+        self.inherited
+            .as_ref()
+            .is_some_and(|inherited| inherited.is_paused)
+            && self
+                .matcher
+                .waiting()
+                .next()
+                .is_some_and(|next| !next.is_call())
     }
 }

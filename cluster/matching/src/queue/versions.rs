@@ -86,6 +86,10 @@ impl Queue {
         Some(scope)
     }
 
+    pub(super) fn is_scanning(&self) -> bool {
+        self.versioning.scan.lock().is_running
+    }
+
     pub(crate) fn end_scan(&self) {
         self.versioning.scan.lock().is_running = false;
     }

@@ -62,6 +62,24 @@ async fn poll(cluster: &Cluster, count: usize) -> Vec<String> {
     ids
 }
 
+async fn terminate(cluster: &Cluster, ids: &[String]) {
+    for id in ids {
+        let mut request = api::TerminateWorkflowExecutionRequest {
+            namespace: "orders".into(),
+            ..Default::default()
+        };
+        request
+            .workflow_execution
+            .get_or_insert_default()
+            .workflow_id = id.clone();
+        cluster
+            .workflows()
+            .terminate_workflow_execution(request)
+            .await
+            .unwrap();
+    }
+}
+
 async fn backlog(cluster: &Cluster) -> i64 {
     let request = api::DescribeTaskQueueRequest {
         namespace: "orders".into(),
@@ -96,9 +114,27 @@ async fn fairness_keys_keep_their_order_and_take_turns_after_a_failover() {
     let a = start(&west, "a", 3, 20).await;
     let b = start(&west, "b", 3, 20).await;
     east.fail_over_to("east").await;
-    sleep(Duration::from_secs(3)).await;
     let in_turns = a.into_iter().zip(b).flat_map(|(a, b)| [a, b]);
     assert_eq!(poll(&east, 40).await, Vec::from_iter(in_turns));
+}
+
+#[tokio::test]
+async fn a_new_key_does_not_get_the_turns_that_the_other_cluster_has_served() {
+    let folder = tempfile::tempdir().unwrap();
+    let [west, east] = pair(folder.path(), "true").await;
+    let old = start(&west, "old", 3, 10).await;
+    west.fail_over_to("east").await;
+    sleep(Duration::from_secs(2)).await;
+    terminate(&east, &old[..5]).await;
+    sleep(Duration::from_secs(1)).await;
+    west.fail_over_to("west").await;
+    let new = start(&west, "new", 3, 5).await;
+    let in_turns = old
+        .into_iter()
+        .skip(5)
+        .zip(new)
+        .flat_map(|(old, new)| [old, new]);
+    assert_eq!(poll(&west, 10).await, Vec::from_iter(in_turns));
 }
 
 #[tokio::test]
@@ -108,20 +144,7 @@ async fn tasks_that_ended_in_the_other_cluster_do_not_count_after_a_return() {
     let ids = start(&west, "a", 3, 10).await;
     west.fail_over_to("east").await;
     sleep(CHECKED).await;
-    for id in &ids[4..] {
-        let mut request = api::TerminateWorkflowExecutionRequest {
-            namespace: "orders".into(),
-            ..Default::default()
-        };
-        request
-            .workflow_execution
-            .get_or_insert_default()
-            .workflow_id = id.clone();
-        east.workflows()
-            .terminate_workflow_execution(request)
-            .await
-            .unwrap();
-    }
+    terminate(&east, &ids[4..]).await;
     east.fail_over_to("west").await;
     sleep(CHECKED).await;
     assert_eq!(backlog(&west).await, 4);
