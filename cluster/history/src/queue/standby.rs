@@ -27,7 +27,13 @@ use super::{
 /// change of its own run can bring that effect.
 pub async fn verify(shard: &Shard, task: &QueuedTask) -> Outcome {
     let kind = &task.task.kind;
-    match shard.read(&task.run, |ms| is_owed(ms, kind)).await {
+    // A cluster that was just deposed refuses confirmed reads. The task would then back off, and a
+    // failover wakes only parked tasks.
+    match shard
+        .unconfirmed()
+        .read(&task.run, |ms| is_owed(ms, kind))
+        .await
+    {
         Ok(true) => Outcome::Park,
         Ok(false) => Outcome::Done,
         Err(error) => after_read(error),
@@ -66,7 +72,7 @@ pub async fn verify_child(
             .filter(|c| c.started_event_id.get() > 0);
         (ms.is_pending(kind), ms.is_running(), child.cloned())
     };
-    let (waits, child) = match shard.read(&task.run, look).await {
+    let (waits, child) = match shard.unconfirmed().read(&task.run, look).await {
         Ok((true, ..)) => return Outcome::Park,
         Ok((false, waits, Some(child))) => (waits, child),
         Ok((false, _, None)) => return Outcome::Done,

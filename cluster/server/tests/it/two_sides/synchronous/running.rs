@@ -330,3 +330,19 @@ async fn a_frontend_does_not_repeat_an_old_heartbeat_after_a_newer_one() {
     assert_eq!(pending.heartbeat_details.unwrap().payloads[0].data, "new");
     stop([west, second_host]).await;
 }
+
+#[tokio::test]
+async fn a_cluster_that_was_just_deposed_dispatches_at_once_when_the_namespace_returns() {
+    simulate();
+    let (west, east) = synchronous().await;
+    take_over(&east).await;
+    east.reaches_guarantee().await;
+    schedule(&east, UNLIMITED).await;
+    sleep(Duration::from_secs(7)).await;
+
+    expect(&east, 0, "namespace switchover --to west").await;
+    let returned = Instant::now();
+    poll(&west).await.unwrap();
+    assert!(returned.elapsed() < Duration::from_secs(1));
+    stop([west, east]).await;
+}
