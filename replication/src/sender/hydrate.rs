@@ -379,6 +379,12 @@ pub(super) fn present<T>(read: Result<T, ReadError>) -> Result<Option<T>, Source
 
 fn activity_attributes(run: &MutableState, activity: &ActivityInfo) -> SyncActivityTaskAttributes {
     let at = |time: proto_ids::Timestamp| (!time.is_zero()).then(|| time::to_proto(time));
+    // After a failover, unchanged options must replace those that the previous cluster has changed.
+    let scheduled_under = run
+        .versions
+        .current()
+        .version_of(activity.scheduled_event_id);
+    let may_differ = 0 < activity.changes || scheduled_under != Some(activity.version);
     let started_event_id = match activity.started_event_id.get() {
         0 if activity.is_started() => TRANSIENT_EVENT,
         id => id,
@@ -408,7 +414,7 @@ fn activity_attributes(run: &MutableState, activity: &ActivityInfo) -> SyncActiv
         retry_maximum_attempts: policy.maximum_attempts,
         retry_backoff_coefficient: policy.backoff_coefficient,
         start_version: activity.version.get(),
-        changes: (activity.changes > 0).then(|| ActivityChanges {
+        changes: may_differ.then(|| ActivityChanges {
             count: activity.changes,
             pause_info: activity.pause.as_ref().map(Pause::to_replica),
             activity_reset: activity.reset,
