@@ -15,7 +15,7 @@ cp -r "$root/.ci" .ci
 echo 'need_style_tools() { :; }' >>.ci/needs.sh
 cp "$root/.gitignore" .
 install -D --target-directory=scenarios/manual "$root"/scenarios/manual/{links,document}.py
-cp "$root/scenarios/pyproject.toml" scenarios
+cp "$root"/scenarios/{pyproject.toml,as_module.py} scenarios
 git ls-files --others '*.sh' '*.py' >.ci/unlinted.txt
 printf '[workspace]\nresolver = "3"\n' >Cargo.toml
 for name in xtask meridian proto-rpcs outer/inner scenarios/sdk scenarios/sdk/descriptors; do cargo new --vcs none --quiet --lib "$name"; done
