@@ -36,7 +36,7 @@ pub(super) struct Ledger {
 /// Whether the ledger of one forced failover is complete.
 #[derive(Debug, Serialize)]
 pub(super) struct Coverage {
-    operation_id: String,
+    pub operation_id: String,
     pub from: String,
     failover_time: Option<String>,
     /// `waiting`, `complete`, `source_lost` or `expired`.

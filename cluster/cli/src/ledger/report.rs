@@ -133,6 +133,7 @@ impl LedgerReport {
                     .to_owned()
             }
         });
+        lines.extend(self.other_failovers_line());
         let is_open = |row: &LedgerRow| {
             matches!(
                 row.wire_disposition,
@@ -181,6 +182,19 @@ impl LedgerReport {
             lines.extend(section(title, &[column], rows, limit));
         }
         lines
+    }
+
+    /// The entries cover all failovers, but the headlines only those whose target is this cluster.
+    fn other_failovers_line(&self) -> Option<String> {
+        let is_named = |id: &str| self.failovers.iter().any(|f| f.operation_id == id);
+        let ids = self.entries.iter().map(|row| row.operation_id.as_str());
+        let others = BTreeSet::from_iter(ids.filter(|id| !id.is_empty() && !is_named(id)));
+        (!self.failovers.is_empty() && !others.is_empty()).then(|| {
+            format!(
+                "the counts and lists include other failovers ({}); --operation ID shows one",
+                Vec::from_iter(others).join(", ")
+            )
+        })
     }
 
     fn is_lossless(&self) -> bool {
@@ -333,6 +347,22 @@ mod tests {
             other_target: None,
             entries: entries.iter().map(row).collect(),
         })
+    }
+
+    #[test]
+    fn entries_of_a_failover_without_a_headline_are_pointed_out() {
+        let entry = (
+            EventType::WorkflowExecutionSignaled,
+            Disposition::Kept,
+            SideEffect::Unspecified,
+        );
+        let mut report = report(CoverageState::Complete, &[entry]);
+        report.failovers[0].operation_id = "second".into();
+        for (operation, is_other) in [("second", false), ("first", true)] {
+            report.entries[0].operation_id = operation.into();
+            let text = report.lines(false, 1).concat();
+            assert_eq!(text.contains("other failovers (first)"), is_other, "{text}");
+        }
     }
 
     #[test]
