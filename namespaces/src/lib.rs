@@ -9,9 +9,11 @@
 
 mod again;
 mod automatic;
+mod backup;
 mod brief;
 mod callback_keys;
 pub mod clusters;
+mod copy;
 mod deployment_records;
 mod deployment_store;
 mod durability;
@@ -31,8 +33,10 @@ mod suspect_versions;
 mod write_right;
 
 pub use automatic::{Revoker, overrides_witness};
+pub use backup::{BACKUP_STATUS_COLLECTION, FINAL_BACKUP_WITHIN};
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
+pub use copy::{COPY_PROGRESS_COLLECTION, CopyPurpose, CopySource, CopyStage, NamespaceCopy};
 pub use deployment_records::DeploymentRecords;
 pub use durability::Synchronous;
 pub use error::Refusal;
@@ -40,9 +44,9 @@ pub use manager::{ChangeNote, Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use namespaces_keys::{
-    AUTOMATIC_FAILOVER_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, DatabasePair, DurabilityRequest,
-    KeyRequest, KeyRoles, PhaseRecord, Policy, RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY,
-    SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
+    AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, Backup, CALLBACK_KEYS_KEY, DURABILITY_KEY, DatabasePair,
+    DurabilityRequest, KeyRequest, KeyRoles, PhaseRecord, Policy, RECONNECT_TIMEOUT_KEY,
+    REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
 };
 pub use pause::Pause;
 pub use reconnect_timeout::{ReconnectTimeout, ReconnectWindow};

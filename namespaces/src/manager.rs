@@ -23,17 +23,18 @@ use proto_replication::temporal::server::api::replication::v1::{
 use schema_store::{StoreError, namespace::NamespaceStore};
 
 use crate::{
-    SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID,
+    CopyStage, SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID,
     clusters::Clusters,
     error::Refusal,
     namespace::Namespace,
     registry::Registry,
-    rules::{self, Change, EndpointChange, Registration, Stamp, Update},
+    rules::{self, Change, EndpointChange, NewCopy, Registration, Stamp, Update},
 };
 
 mod acting;
 mod callback_keys;
 mod change_note;
+mod copies;
 mod deletions;
 mod deployments;
 mod durability;
@@ -96,6 +97,8 @@ pub enum Changed {
 /// The request.
 enum Request<'a> {
     Create(Registration, NamespaceId),
+    CreateCopy(&'a NewCopy),
+    AdvanceCopy(&'a NamespaceId, CopyStage),
     Update(&'a NamespaceName, Update),
     Deprecate(&'a NamespaceName),
     Delete(&'a NamespaceId, Duration),
@@ -370,6 +373,8 @@ impl Manager {
                 self.check_synchronous(None, &change.namespace)?;
                 Ok(Write::Create(self.with_callback_key(change)))
             }
+            Request::CreateCopy(wanted) => self.decide_copy(wanted, stamp).await,
+            Request::AdvanceCopy(id, stage) => self.decide_copy_stage(id, *stage, stamp).await,
             Request::Update(name, wanted) => self.decide_update(name, wanted, stamp).await,
             Request::Deprecate(name) => {
                 let before = self.stored(name).await?;

@@ -18,7 +18,7 @@ use proto_messages::{
 };
 
 use crate::{
-    CallbackKeys, DeploymentRecords, Pause, SuspectVersions,
+    CallbackKeys, DeploymentRecords, NamespaceCopy, Pause, SuspectVersions,
     rules::{ReplicatedDeletion, ShadowedEndpoints},
 };
 
@@ -103,6 +103,8 @@ pub struct Namespace {
     /// The deletions that other clusters must apply. A deleted namespace has its own. The system
     /// namespace has those of the namespaces whose records were removed last.
     pub replicated_deletions: Vec<ReplicatedDeletion>,
+    /// Set if a restore or a rehearsal has created it. Not replicated.
+    pub copy: Option<NamespaceCopy>,
 }
 
 /// Configurations by the name of the task queue and the number of its type.

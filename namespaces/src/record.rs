@@ -17,6 +17,7 @@ use proto_messages::{
 use schema_store::namespace::NamespaceRecord;
 
 use crate::{
+    copy::{CopyRow, NamespaceCopy},
     deployment_records::{DeploymentRecords, RecordId},
     namespace::{Archival, Deletion, Namespace},
     pause::StoredPause,
@@ -90,6 +91,8 @@ struct Row {
     deployment_records: BTreeMap<String, RecordId>,
     #[prost(int64, optional, tag = "33")]
     fenced_version: Option<i64>,
+    #[prost(message, optional, tag = "34")]
+    copy: Option<CopyRow>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -183,6 +186,7 @@ impl Namespace {
             suspect_versions: self.suspect_versions.to_wire(),
             rewind_version: self.rewind_version.get(),
             fenced_version: self.fenced_version.map(FailoverVersion::get),
+            copy: self.copy.as_ref().map(CopyRow::from),
             deployment_records: self.deployment_records.to_row(),
             task_queues: Some(task_queue::to_message(self, deployments))
                 .filter(|all| *all != Default::default()),
@@ -243,6 +247,7 @@ impl Namespace {
             suspect_versions: row.suspect_versions.into_iter().collect(),
             rewind_version: FailoverVersion::new(row.rewind_version),
             fenced_version: row.fenced_version.map(FailoverVersion::new),
+            copy: row.copy.map(NamespaceCopy::from),
             worker_versioning: std::mem::take(&mut task_queues.versioning),
             deployments: std::mem::take(&mut task_queues.deployments).into(),
             deployment_records: DeploymentRecords::from_row(row.deployment_records),
@@ -341,6 +346,16 @@ mod tests {
             }),
             deposed_at: Timestamp::from_millis(4),
             replicated_deletions: vec![ReplicatedDeletion::default()],
+            copy: Some(NamespaceCopy {
+                source: crate::CopySource {
+                    namespace_id: "2e".into(),
+                    name: "sales".into(),
+                    backup_uri: Some("s3://backups/sales".to_owned()),
+                },
+                time: Timestamp::from_millis(3),
+                purpose: crate::CopyPurpose::Rehearsal,
+                stage: crate::CopyStage::Filled,
+            }),
             deletion: Some(Deletion {
                 since: Timestamp::from_millis(6),
                 delay: Duration::from_secs(60),

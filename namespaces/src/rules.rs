@@ -4,6 +4,7 @@
 mod attributes;
 pub(crate) mod authority;
 mod change;
+mod copy;
 mod delete;
 mod directory;
 mod durability;
@@ -26,6 +27,7 @@ mod workflow_rule;
 pub use attributes::{add_search_attributes, remove_search_attributes};
 pub use authority::{Authority, ProtectedChange};
 pub use change::{Change, Stamp};
+pub use copy::{NewCopy, advance_copy, register_copy};
 pub use delete::{delete, deleted_names, wiped};
 pub use directory::{
     OwnCluster, SHARDS_MAX, Topology, boot, check_directory, check_multiples, check_owner,

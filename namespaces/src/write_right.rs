@@ -9,6 +9,8 @@ use crate::namespace::Namespace;
 pub enum WriteRight {
     /// Another cluster is active.
     Standby,
+    /// The namespace is a copy that does not have all its runs yet.
+    Filling,
     /// The database went back in time. The pause can last until an operator acts.
     PausedAfterRollback,
     /// The host has not asked its peers since a start or a freeze, so its view may be outdated.
@@ -44,6 +46,8 @@ impl Namespace {
     pub fn write_right(&self, here: &ClusterName, host: HostView) -> WriteRight {
         if !self.is_active_in(here) {
             WriteRight::Standby
+        } else if self.is_filling() {
+            WriteRight::Filling
         } else if self.is_paused_in(here) {
             WriteRight::PausedAfterRollback
         } else if host.awaits_peers {

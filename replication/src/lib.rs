@@ -21,6 +21,7 @@
 
 pub mod apply;
 mod audit;
+mod copy;
 pub mod edge;
 pub mod keyed_queue;
 mod metrics;

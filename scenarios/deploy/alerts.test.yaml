@@ -53,6 +53,19 @@ tests:
           - { labels: '{alertname="MeridianNamespaceNotReady",cluster="east"}', value: 1 }
           - { labels: '{alertname="MeridianCallsFailing",cluster="east"}', value: 1 }
 
+  - name: a backup stops advancing
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meridian"}', values: 1x30 }
+      - { series: 'meridian_backup_restorable_timestamp_seconds{cluster="east",namespace="orders"}', values: 0+60x10 600x20 }
+      - { series: 'meridian_backup_restorable_timestamp_seconds{cluster="east",namespace="billing"}', values: 0+60x30 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="MeridianBackupBehind",cluster="east"}', value: 1 }
+
   - name: the witness is lost
     interval: 15s
     input_series:

@@ -3,6 +3,7 @@
 //! told and what histories hold.
 
 mod acknowledged;
+mod backups;
 mod checker;
 mod equal;
 mod failed_calls;
@@ -37,6 +38,7 @@ use proto_messages::temporal::api::{
 use serde::Serialize;
 
 pub(crate) use acknowledged::{Holdings, RULE as ACKNOWLEDGED_RULE, lost, runs_of_lost};
+pub(crate) use backups::{Restore, RestoreTime, restores_match};
 pub use checker::Checker;
 pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
 pub(crate) use failed_calls::few_failed_calls;

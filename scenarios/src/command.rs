@@ -90,6 +90,18 @@ enum Verb {
         #[command(flatten)]
         live: Box<LiveArgs>,
     },
+    /// Let your test workers replay a copy of a namespace's open runs, in the standby.
+    ///
+    /// The copy is a new namespace, in which no activity, timer, child workflow, callback, Nexus
+    /// call or schedule runs. Start the workers for it when the command names it. The report lists
+    /// the runs that replayed or failed, and the task queues without a worker. The copy is then
+    /// removed, also after an interruption.
+    ///
+    /// Exits with 0 if every run replayed, 1 if one failed or had no worker, and 2 if the rehearsal
+    /// could not run or had nothing to replay. See docs/guides/rehearse.md.
+    ///
+    /// Example: `meridian drill rehearse --address east:7233 --namespace orders`
+    Rehearse(Box<cluster_cli::RehearseArgs>),
     /// Generate drills from seeds, and run them in simulation.
     ///
     /// A seed determines the clusters, the workload, and a sequence of partitions, kills, restores,
@@ -240,6 +252,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 }
             }
         }
+        Verb::Rehearse(args) => Ok(cluster_cli::rehearse(*args).await),
         Verb::Random {
             seed, print: true, ..
         } => {

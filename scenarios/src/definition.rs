@@ -132,6 +132,9 @@ pub struct World {
     pub processes: Vec<String>,
     /// Whether the clusters have a witness for automatic failover. With `tls`, simulation only.
     pub witness: bool,
+    /// Whether the namespace has a continuous backup, which is restored and checked at the end.
+    /// Simulation only.
+    pub backup: bool,
     /// Live settings for all clusters, by name.
     pub settings: BTreeMap<String, toml::Value>,
 }
@@ -149,6 +152,7 @@ impl Default for World {
             tls: true,
             tokens: false,
             witness: false,
+            backup: false,
             processes: vec!["all".to_owned()],
             settings: BTreeMap::new(),
         }
@@ -401,7 +405,9 @@ impl Drill {
     /// Whether it can only run simulated.
     pub fn is_simulated_only(&self) -> bool {
         let mut steps = self.steps.iter();
-        (self.world.witness && self.world.tls) || steps.any(|step| step.action.is_simulated_only())
+        self.world.backup
+            || (self.world.witness && self.world.tls)
+            || steps.any(|step| step.action.is_simulated_only())
     }
 
     fn check(&self) -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! Runs one drill from start to verdict: build the world, put load on it, do the steps, let everything
 //! finish, read what both sides hold, judge, report.
 
+mod backups;
 mod cost;
 mod destroyed;
 mod inspect;
@@ -156,6 +157,7 @@ pub(crate) async fn conduct(
         faults: Faults::default(),
         judgements: Vec::new(),
         restored_versions: Vec::new(),
+        backup_snapshots: Vec::new(),
         troubles: options.troubles.clone(),
         chance: match options.seed {
             Some(seed) => Random::seeded(seed),
@@ -178,6 +180,8 @@ pub(crate) async fn conduct(
     course.check_verification(&case).await;
     course.check_replaced_runs().await;
     save_metrics(world, dir).await?;
+    // Last, because the copies have tasks that never drain.
+    course.check_backups(&case).await;
     course.judge_branches(world);
     let open = check::open_runs(&case);
     if !open.is_empty() {
@@ -198,6 +202,8 @@ struct Course<'a> {
     judgements: Vec<Judgement>,
     /// The failover versions that a forced failover ended after their cluster was restored.
     restored_versions: Vec<i64>,
+    /// The URIs of the backup as it was after each step.
+    backup_snapshots: Vec<String>,
     troubles: Vec<Trouble>,
     chance: Random,
     /// `None` for real clusters.
@@ -230,6 +236,8 @@ impl Course<'_> {
                 self.judge_step(&step.describe(), false, format!("{error:#}"));
                 break;
             }
+            let snapshot = world.backup.as_ref().map(|backup| backup.snapshot(n));
+            self.backup_snapshots.extend(snapshot);
         }
         self.report_cost(world, before_last);
         self.faults.load_until_ms = self.timeline.clock().now_ms();

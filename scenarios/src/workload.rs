@@ -17,6 +17,7 @@ mod workers;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use proto_failover_service::meridian::backup::v1::backup_service_client::BackupServiceClient;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_services::{
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
@@ -94,6 +95,12 @@ impl Side {
     pub(crate) fn failover(&self) -> FailoverServiceClient {
         let connections = self.client.connections();
         FailoverServiceClient::new(connections.channel()).metadata(connections.metadata())
+    }
+
+    /// Returns a client of the backup service.
+    pub(crate) fn backups(&self) -> BackupServiceClient {
+        let connections = self.client.connections();
+        BackupServiceClient::new(connections.channel()).metadata(connections.metadata())
     }
 
     /// Returns a client of the replication extension service.

@@ -2,6 +2,7 @@
 //! configuration files, certificates, a database server where asked for, and between clusters links
 //! that can be cut.
 
+mod backup;
 mod cassandra;
 mod certificates;
 mod cluster;
@@ -22,6 +23,7 @@ use std::path::Path;
 use anyhow::Context;
 use scenarios_launcher::Postgres;
 
+pub(crate) use backup::{BACKUP_RETENTION, BACKUP_URI, BackupStorage};
 pub(crate) use certificates::Certificates;
 pub(crate) use cluster::Cluster;
 pub(crate) use config::{VERSION_INCREMENT, live_settings};
@@ -65,6 +67,7 @@ pub(crate) struct World {
     pub(crate) live: Vec<Side>,
     pub(crate) links: Vec<Link>,
     pub(crate) witness: Option<Witness>,
+    pub(crate) backup: Option<BackupStorage>,
     pub(crate) certificates: Option<Certificates>,
     pub(crate) tokens: Option<Tokens>,
     /// The damage that a step did, for the one that mends it.
@@ -117,6 +120,11 @@ impl World {
             true => Some(Witness::start(&machine, &drill.world.clusters, dir).await?),
             false => None,
         };
+        let backup = if drill.world.backup {
+            Some(BackupStorage::start(&machine, dir).await?)
+        } else {
+            None
+        };
         let mut clusters = Vec::new();
         for (index, name) in drill.world.clusters.iter().enumerate() {
             let store = drill.world.store_of(name);
@@ -140,6 +148,7 @@ impl World {
                 authorization: tokens.as_ref().map(|t| t.configuration(name)),
                 client_tls: certificates.as_ref().map(Certificates::client),
                 witness: witness.as_ref().and_then(|w| w.address_for(name)),
+                archival: backup.as_ref().map(BackupStorage::configuration),
             })?);
         }
         let mut links = Vec::new();
@@ -154,6 +163,7 @@ impl World {
             live: Vec::new(),
             links,
             witness,
+            backup,
             certificates,
             tokens,
             poisoned: None,
@@ -181,6 +191,7 @@ impl World {
             live: sides,
             links: Vec::new(),
             witness: None,
+            backup: None,
             certificates: None,
             tokens: None,
             poisoned: None,

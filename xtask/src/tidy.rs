@@ -30,6 +30,7 @@ const SIMULATED: &[&str] = &[
     "cluster/worker",
     "namespaces",
     "replication",
+    "replication/backup",
     "replication/ndc",
     "replication/peer",
     "replication/verify",

@@ -73,7 +73,7 @@ fn root_of<'a>(uri: &str, settings: impl Iterator<Item = &'a Archival>) -> Root 
 }
 
 /// Returns why a namespace may not choose `uri`.
-fn objection(policy: &Policy, uri: &str, others: &[Arc<Namespace>]) -> Option<String> {
+pub(crate) fn objection(policy: &Policy, uri: &str, others: &[Arc<Namespace>]) -> Option<String> {
     let uri = normalize(uri);
     if uri == normalize(&policy.default_uri) {
         return None;

@@ -7,6 +7,7 @@
 
 mod admission;
 mod backlog;
+mod backup_store;
 mod error;
 mod history;
 mod json;
@@ -17,6 +18,7 @@ mod storage;
 mod visibility;
 
 pub use backlog::{Backlog, BacklogEntry, Trigger};
+pub use backup_store::BackupStore;
 pub use error::ArchiveError;
 pub use history::{ArchivedHistory, HistoryPage, HistoryWriter, Order, is_page_token};
 pub use location::{Location, Provider, Providers};

@@ -19,9 +19,8 @@ use serde::Serialize;
 use crate::{GlobalArgs, clusters, connect::Server, inside, output};
 
 mod otlp;
-mod time_bound;
 
-use time_bound::TimeBound;
+use crate::time_bound::TimeBound;
 
 /// How long another cluster may take to tell its log.
 const OTHERS_WITHIN: Duration = Duration::from_secs(10);

@@ -4,7 +4,10 @@ use anyhow::Context;
 use clap::Args;
 use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
 use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile, TlsFiles, Unreachable};
-use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
+use proto_failover_service::meridian::{
+    backup::v1::backup_service_client::BackupServiceClient,
+    failover::v1::failover_service_client::FailoverServiceClient,
+};
 use proto_services::{
     Caller,
     meridian::{
@@ -265,6 +268,12 @@ impl Server {
             .max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
+    pub(crate) fn backup(&self) -> BackupServiceClient {
+        BackupServiceClient::new(self.channel.clone())
+            .metadata(self.metadata.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
     /// Limits a call. A frontend whose database hangs keeps its connections alive.
     pub(crate) async fn within<T>(
         &self,
@@ -279,9 +288,18 @@ impl Server {
 
     /// Explains an error of the failover service, which older servers do not have.
     pub(crate) fn failover_error(&self, action: &str, status: tonic::Status) -> anyhow::Error {
+        self.error_since("0.4.0", action, status)
+    }
+
+    /// The same for the backup service.
+    pub(crate) fn backup_error(&self, action: &str, status: tonic::Status) -> anyhow::Error {
+        self.error_since("0.6.0", action, status)
+    }
+
+    fn error_since(&self, release: &str, action: &str, status: tonic::Status) -> anyhow::Error {
         let cause = match status.code() {
             tonic::Code::Unimplemented => {
-                anyhow::anyhow!("this needs a server with Meridian 0.4.0 or later")
+                anyhow::anyhow!("this needs a server with Meridian {release} or later")
             }
             _ => status.into(),
         };

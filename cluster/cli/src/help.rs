@@ -70,6 +70,28 @@ Exit codes:
 
 Runbook: docs/runbooks/switchover.md";
 
+pub(crate) const BACKUP: &str = "\
+Examples:
+  meridian namespace backup enable --namespace orders --to s3://backups/orders --retention 7d
+  meridian namespace backup erase --from s3://backups/orders --workflow-id order-17
+
+Guide: docs/guides/restore-a-namespace.md";
+
+pub(crate) const RESTORE: &str = "\
+Examples:
+  # Show what the backup has for ten minutes ago
+  meridian namespace restore --from s3://backups/orders --at 10m --dry-run
+
+  meridian namespace restore --from s3://backups/orders --at 2027-01-03T08:15:30Z --as orders-restored
+
+Exit codes:
+  0  Every run was restored, or could be
+  1  The request or the restore failed; repeat the command to continue
+  3  Some runs may be missing, or older than the time; the output lists them
+  4  The server at --address is unreachable
+
+Runbook: docs/runbooks/wrong-deletion.md";
+
 pub(crate) const EVACUATE: &str = "\
 Examples:
   # Run every namespace's checks without changing anything

@@ -21,6 +21,7 @@ mod certificates;
 mod clusters;
 mod completeness;
 mod connect;
+mod copies;
 mod dead_letters;
 mod events;
 mod grpc_error;
@@ -41,6 +42,7 @@ mod readiness;
 mod recovery;
 mod replaced;
 mod status;
+mod time_bound;
 mod verification;
 mod verify;
 mod watch;
@@ -53,6 +55,7 @@ use cluster_runtime::terminal;
 use futures::future::LocalBoxFuture;
 
 pub use connect::ConnectArgs;
+pub use copies::rehearse::{RehearseArgs, rehearse};
 pub use inside::{Inside, run_inside, run_inside_as};
 pub use output::Format;
 
@@ -76,7 +79,7 @@ pub enum Command {
     /// failover. Run it against any cluster that responds.
     #[command(after_help = help::OVERVIEW)]
     Status(overview::StatusArgs),
-    /// List, describe, register and update namespaces, and change their active cluster.
+    /// List, register, update, back up and restore namespaces, and change their active cluster.
     #[command(subcommand)]
     Namespace(namespaces::NamespaceCommand),
     /// Check whether a namespace can move to another cluster, and what it would lose.

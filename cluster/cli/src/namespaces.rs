@@ -1,5 +1,6 @@
 //! `meridian namespace ...`
 
+mod backup;
 mod durability;
 mod failover;
 mod mark_complete;
@@ -27,7 +28,7 @@ use proto_messages::temporal::api::{
 use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use serde::Serialize;
 
-use crate::{Format, GlobalArgs, connect::Server, output};
+use crate::{Format, GlobalArgs, connect::Server, copies::restore, output};
 
 /// Commands on namespaces.
 #[derive(Clone, Debug, Subcommand)]
@@ -82,6 +83,20 @@ pub enum NamespaceCommand {
     /// The command reads both clusters directly: point --address at one and --also at the other.
     #[command(after_help = crate::help::REJOIN)]
     Rejoin(rejoin::RejoinArgs),
+    /// Back a namespace up continuously, or erase a workflow from its backup.
+    #[command(subcommand, after_help = crate::help::BACKUP)]
+    Backup(backup::BackupCommand),
+    /// Copy a namespace's runs, as of a time, into a new namespace.
+    ///
+    /// Use this after a wrong deletion or termination. The new namespace is local and paused: it
+    /// fires no timer and dispatches no task until `meridian namespace resume`. The server does the
+    /// work, so repeat the command to follow or retry a restore. No namespace is ever overwritten.
+    #[command(after_help = crate::help::RESTORE)]
+    Restore(restore::RestoreArgs),
+    /// Let a restored namespace fire its timers and dispatch its tasks.
+    ///
+    /// Its workflows repeat whatever they did after the restored time, including activities.
+    Resume(restore::ResumeArgs),
 }
 
 /// Names one namespace.
@@ -163,6 +178,9 @@ pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
         NamespaceCommand::Switchover(args) => switchover::run(args).await,
         NamespaceCommand::Failover(args) => failover::run(args).await,
         NamespaceCommand::Rejoin(args) => rejoin::run(args).await,
+        NamespaceCommand::Backup(command) => backup::run(command).await,
+        NamespaceCommand::Restore(args) => restore::run(args).await,
+        NamespaceCommand::Resume(args) => restore::resume(args).await,
     }
 }
 

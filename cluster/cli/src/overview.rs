@@ -11,6 +11,7 @@ use tonic::{Code, Status};
 
 use crate::{GlobalArgs, REFUSED, output, watch};
 
+mod backups;
 mod report;
 mod screen;
 

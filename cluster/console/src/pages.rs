@@ -1,6 +1,7 @@
 //! One module for each page, with the action of its form.
 
 pub(crate) mod audit;
+mod backups;
 pub(crate) mod branches;
 pub(crate) mod dead_letters;
 pub(crate) mod ledger;

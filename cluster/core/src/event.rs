@@ -14,7 +14,7 @@ pub(crate) use history_event::Attributes;
 use crate::transition::Corrupt;
 
 /// The event id of an event that waits in the buffer, as peers write it.
-pub(crate) const BUFFERED: EventId = EventId::new(-123);
+pub const BUFFERED: EventId = EventId::new(-123);
 
 /// The time of an event.
 pub(crate) fn event_time(event: &HistoryEvent) -> Timestamp {

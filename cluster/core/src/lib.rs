@@ -48,6 +48,7 @@ pub use branch_digest::BranchDigest;
 pub use cache_epoch::{CacheEpoch, Rewind};
 pub use component::start::Start;
 pub use context::{DecisionContext, IdSeed, Limits, OtherNamespace};
+pub use event::BUFFERED;
 pub use failure_chain::shorten_in_batch;
 pub use item::ItemKey;
 pub use limits::{RESETTER, SERVER, VERSION_CONFLICT};

@@ -22,7 +22,7 @@ mod transfer;
 use std::sync::Arc;
 
 use cluster_rpc::{HistoryClient, MatchingClient};
-use cluster_runtime::Metrics;
+use cluster_runtime::{Metrics, SharedClock};
 use cluster_shard::{Executors, QueuedTask};
 use namespaces::{ReconnectedWorkers, Registry};
 
@@ -54,6 +54,8 @@ pub struct ExecutorDeps {
     pub outbound: Outbound,
     /// Archives closed runs.
     pub archiver: Archiver,
+    /// The wall clock.
+    pub clock: SharedClock,
     /// Where metrics are registered.
     pub metrics: Metrics,
 }

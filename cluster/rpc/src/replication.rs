@@ -313,6 +313,14 @@ by_shard! {
         |c, r| c.of_workflow(&r.namespace_id, r.execution.as_ref());
     apply flush_buffered_events(FlushBufferedEventsRequest) -> FlushBufferedEventsResponse,
         |c, r| c.of_shard(r.shard_id);
+    apply export_runs(ExportRunsRequest) -> ExportRunsResponse,
+        |c, r| c.of_shard(r.shard_id);
+    apply import_runs(ImportRunsRequest) -> ImportRunsResponse,
+        |c, r| c.of_shard(r.shard_id);
+    apply activate_runs(CopiedRunsRequest) -> ActivateRunsResponse,
+        |c, r| c.of_shard(r.shard_id);
+    apply get_replays(CopiedRunsRequest) -> GetReplaysResponse,
+        |c, r| c.of_shard(r.shard_id);
     admin get_workflow_execution_raw_history_v2(GetWorkflowExecutionRawHistoryV2Request) -> GetWorkflowExecutionRawHistoryV2Response,
         |c, r| c.of_workflow(&r.namespace_id, r.execution.as_ref());
     admin get_workflow_execution_raw_history(GetWorkflowExecutionRawHistoryRequest) -> GetWorkflowExecutionRawHistoryResponse,

@@ -4,6 +4,8 @@
 //! closed, calls drained, shards handed over, lanes emptied.
 
 mod archival;
+mod backups;
+mod clients;
 mod context;
 mod database_watch;
 mod failover;

@@ -63,9 +63,10 @@ impl Shard {
                 active: namespace.active_cluster.clone(),
             }),
             WriteRight::AwaitingStandby => Err(self.confirmation_gate().overdue(&namespace).into()),
-            WriteRight::PausedAfterRollback | WriteRight::AwaitingPeers | WriteRight::Handover => {
-                Err(TxnError::Handover(namespace.name.clone()))
-            }
+            WriteRight::Filling
+            | WriteRight::PausedAfterRollback
+            | WriteRight::AwaitingPeers
+            | WriteRight::Handover => Err(TxnError::Handover(namespace.name.clone())),
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Serves a shard's change log to the verification, and loads it from the outbox for a new owner.
+//! Serves a shard's change log to the verification and to backups, and loads it from the outbox for a new owner.
 
 use std::time::Duration;
 
 use cluster_shard_state::{ChangeLog, LogPage, LogPosition, LogRead, RunCount};
 use proto_ids::{
-    FormatLevel, NamespaceId, TaskId,
+    FormatLevel, NamespaceId, RunKey, TaskId,
     mutant::{self, Mutant},
 };
 use tokio::time::Instant;
@@ -55,6 +55,11 @@ impl Shard {
             self.mark_dirty();
         }
         Some(page)
+    }
+
+    /// Whether the backup of the run's namespace has yet to store the run's last change.
+    pub fn awaits_backup(&self, key: &RunKey) -> bool {
+        self.with_log(|log| log.awaits_backup(key))
     }
 
     /// Starts a watch for [`Self::changed_runs`] that already holds the namespace's changes after

@@ -140,7 +140,7 @@ impl Shard {
             let keeps_rows = state.change_log.expire_readers(Instant::now().into_std());
             (
                 keeps_rows,
-                !remotes.is_empty() && state.has_unstored_log_id(),
+                state.change_log.is_in_use(!remotes.is_empty()) && state.has_unstored_log_id(),
             )
         };
         let interval = (host.options).progress_interval(end.get() - flushed_end.get());

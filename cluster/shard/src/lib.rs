@@ -75,7 +75,8 @@ mod write_stats;
 pub use change_log::RunRemoval;
 pub use cluster_shard_state::{
     AckRefused, ChangedRuns, Confirmation, EndOfRun, ExecutionMode, HistoryBatch, LogPage,
-    LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, reader_name,
+    LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, backup_reader,
+    reader_name,
 };
 pub use controller::Shards;
 pub use dlq::{TaskDlq, dlq_name};

@@ -181,7 +181,7 @@ impl NamespaceLimits {
                 .get_for_namespace(&limits::PROBLEMS_TO_REPORT, name),
             reset_points_limit: s.get_for_namespace(&RESET_POINTS, name),
             continue_as_new_min_interval: s.get_for_namespace(&MIN_INTERVAL, name),
-            eager_activities: s.get_for_namespace(&EAGER, name),
+            eager_activities: s.get_for_namespace(&EAGER, name) && !namespace.is_inert_copy(),
             waits_for_standby: namespace.confirming_standby().is_some(),
             checks_workers: namespace.reconnect_timeout().is_some() && level >= FormatLevel::V6,
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),

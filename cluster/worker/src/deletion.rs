@@ -6,7 +6,10 @@ use std::time::Duration;
 use cluster_jobs::{Job, Next, Run};
 use cluster_rpc::HistoryClient;
 use futures::{StreamExt, stream};
-use namespaces::{Deletion, Namespace, PacedWatch, REFRESH_INTERVAL, ReconnectedWorkers, Refusal};
+use namespaces::{
+    BACKUP_STATUS_COLLECTION, COPY_PROGRESS_COLLECTION, Deletion, FINAL_BACKUP_WITHIN, Namespace,
+    PacedWatch, REFRESH_INTERVAL, ReconnectedWorkers, Refusal,
+};
 use proto_ids::{RunKey, ShardId, Timestamp};
 use proto_messages::{
     meridian::history::v1::DeleteWorkflowExecutionRequest,
@@ -84,11 +87,14 @@ async fn go_on(
 ) -> Result<Duration, Refusal> {
     let now = Timestamp::from_nanos(deps.clock.now_nanos());
     // Hosts that have not heard of it yet may still start workflows.
-    let heard = deletion
-        .since
-        .plus(2 * deps.settings.get(&REFRESH_INTERVAL));
-    if now < heard {
-        return Ok(heard.since(now));
+    let mut grace = 2 * deps.settings.get(&REFRESH_INTERVAL);
+    if namespace.backup().is_some() {
+        // The backup needs the runs to store their last changes.
+        grace = grace.max(FINAL_BACKUP_WITHIN);
+    }
+    let wipe_at = deletion.since.plus(grace);
+    if now < wipe_at {
+        return Ok(wipe_at.since(now));
     }
     if deletion.wiped.is_zero() {
         if !wipe(deps, namespace).await? {
@@ -137,6 +143,12 @@ async fn wipe(deps: &WorkerDeps, namespace: &Namespace) -> Result<bool, StoreErr
     }
     unlist(deps, namespace).await?;
     ReconnectedWorkers::delete(&*deps.store.record, &namespace.id).await?;
+    for collection in [BACKUP_STATUS_COLLECTION, COPY_PROGRESS_COLLECTION] {
+        let (records, key) = (&deps.store.record, namespace.id.as_str());
+        if let Some(value) = records.record_get(collection, key).await? {
+            records.record_delete(collection, key, &value).await?;
+        }
+    }
     deps.store
         .task_queue
         .task_queue_delete_all(&namespace.id)

@@ -65,6 +65,14 @@ groups:
           summary: Cluster {{ $labels.cluster }} fails to archive closed runs.
           runbook_url: docs/guides/archival.md
 
+      - alert: MeridianBackupBehind
+        expr: time() - max by (cluster, namespace) (meridian_backup_restorable_timestamp_seconds) > 120
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: In cluster {{ $labels.cluster }}, the backup of {{ $labels.namespace }} cannot restore the last two minutes.
+          runbook_url: docs/guides/restore-a-namespace.md#monitor-the-backup
+
       - alert: MeridianCallsFailing
         expr: |
           sum by (cluster) (rate(service_errors{service_name="frontend"}[5m]))

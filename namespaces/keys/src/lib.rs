@@ -4,12 +4,14 @@
 //! and merge like any other setting. Only this crate knows their text. The server, the commands and
 //! the console all use its types.
 
+mod backup;
 mod callback_keys;
 mod durability;
 mod phase;
 mod policy;
 mod reconnect_timeout;
 
+pub use backup::{BACKUP_KEY, Backup, BackupSetting, InvalidBackup};
 pub use callback_keys::{CALLBACK_KEYS_KEY, KeyRequest, KeyRoles};
 pub use durability::{DURABILITY_KEY, DurabilityRequest, SyncPair};
 pub use phase::{DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPhase};

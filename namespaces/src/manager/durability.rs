@@ -220,6 +220,8 @@ impl Request<'_> {
             Self::Endpoint(id, _) => namespace.nexus_endpoints.contains_key(*id),
             // A namespace whose writes wait exists in both clusters.
             Self::Create(..) => false,
+            // A copy is local until it is resumed.
+            Self::CreateCopy(_) | Self::AdvanceCopy(..) => false,
             // No client sends these.
             Self::Wiped(_)
             | Self::RememberDeletion(_)

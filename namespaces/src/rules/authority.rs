@@ -6,12 +6,13 @@
 use std::fmt;
 
 use crate::{
-    AUTOMATIC_FAILOVER_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, RECONNECT_TIMEOUT_KEY,
+    AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, RECONNECT_TIMEOUT_KEY,
     REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, error::Refusal, namespace::Namespace,
 };
 
 /// The keys of a namespace's data that are not the tenant's.
-pub(crate) const PROTECTED_KEYS: [&str; 6] = [
+pub(crate) const PROTECTED_KEYS: [&str; 7] = [
+    BACKUP_KEY,
     CALLBACK_KEYS_KEY,
     DURABILITY_KEY,
     SYNC_PHASE_KEY,

@@ -101,10 +101,12 @@ pub fn update(
         after.clusters = clusters;
     }
     if promotes {
+        super::copy::check_promotion(before)?;
         failover::promote(topology, &mut after, stamp)?;
     }
     super::durability::apply(&topology.current, Some(before), &mut after)?;
     crate::reconnect_timeout::check(topology, Some(before), &after)?;
+    crate::backup::check(topology, Some(before), &after)?;
     if before.is_global && fails_over && differs(before, &after) {
         return Err(Refusal::invalid(
             "Cannot set active cluster to current cluster when other parameters are set.",

@@ -8,7 +8,7 @@ pub enum Layer {
     Base,
     /// `proto-replication`: the admin service and the messages between clusters.
     Replication,
-    /// `proto-failover`: preflight, operations, plans, the ledger, and the routes of gateways.
+    /// `proto-failover`: preflight, operations, plans, the ledger, backups, and the routes of gateways.
     Failover,
 }
 
@@ -50,7 +50,11 @@ impl Layer {
                 "temporal/server/api/adminservice/",
                 "temporal/server/api/replication/",
             ],
-            Self::Failover => &["meridian/failover/", "meridian/gateway/"],
+            Self::Failover => &[
+                "meridian/backup/",
+                "meridian/failover/",
+                "meridian/gateway/",
+            ],
         }
     }
 

@@ -158,6 +158,8 @@ mutants! {
     TokenCrossesBranches = "token-crosses-branches",
     /// Workers keep the runs that they have cached after the history went backwards.
     StaleCacheKept = "stale-cache-kept",
+    /// A backup reports a time as restorable although changes before it are still unread.
+    BackupIgnoresUnread = "backup-ignores-unread",
 }
 
 #[cfg(debug_assertions)]

@@ -1,5 +1,5 @@
-//! The one status: the verdicts of readiness and of automatic failover, with the clusters' hosts and
-//! the last operation. It adds no check of its own.
+//! The one status: the verdicts of readiness and of automatic failover, with the clusters' hosts,
+//! the backups and the last operation. It adds no check of its own.
 //!
 //! An operator needs it most during an outage, so all sources share one time limit. A source that is
 //! late is reported as such, and never as healthy.
@@ -20,6 +20,7 @@ use crate::{
     readiness::{self, TimeLimit, survey},
 };
 
+mod backups;
 pub(crate) mod problems;
 mod protection;
 
@@ -40,10 +41,13 @@ pub(crate) async fn report(
     only: Option<Arc<Namespace>>,
     limit: Duration,
 ) -> GetStatusResponse {
-    let mut global = only
+    let here = deps.cluster().clusters.current_name();
+    let mut stored = only
         .clone()
         .map_or_else(|| deps.services().registry.all(), |one| vec![one]);
-    global.retain(|namespace| namespace.is_global && !namespace.is_deleted());
+    stored.retain(|namespace| !namespace.is_deleted());
+    let global = Vec::from_iter(stored.iter().filter(|n| n.is_global).cloned());
+    stored.retain(|namespace| namespace.lives_in(&here));
     let automatic = async {
         if !global
             .iter()
@@ -53,14 +57,15 @@ pub(crate) async fn report(
         }
         Some(automatic::status::report_with_witness(&deps.automatic(), only.clone(), limit).await)
     };
-    let (assessment, automatic, last) = tokio::join!(
+    let (assessment, automatic, last, backups) = tokio::join!(
         Box::pin(readiness::assess(
             deps,
             only.clone(),
             TimeLimit::Total(limit)
         )),
         Box::pin(automatic),
-        last_operation(deps, &global, limit)
+        last_operation(deps, &global, limit),
+        backups::read(deps, &stored, limit)
     );
     let (automatic, witness) = automatic.unzip();
     let states = automatic.iter().flat_map(|report| &report.namespaces);
@@ -84,9 +89,16 @@ pub(crate) async fn report(
                 .iter()
                 .filter_map(|observed| observed.database_problem.clone()),
         )
+        .chain(
+            backups
+                .iter()
+                .filter_map(|one| backups::problem(here.as_str(), one)),
+        )
         .collect();
     GetStatusResponse {
-        cluster: deps.cluster().clusters.current_name().to_string(),
+        cluster: here.to_string(),
+        copies: backups::copies(&stored),
+        backups,
         namespaces: namespaces.collect(),
         witness: witness.map(|observed| observed.status),
         problems,

@@ -151,7 +151,7 @@ pub(super) async fn read(
 }
 
 /// [`read`] outside a transaction.
-pub(super) async fn read_from(
+pub(crate) async fn read_from(
     shard: &Shard,
     key: &RunKey,
     branch: &BranchToken,

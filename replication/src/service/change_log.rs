@@ -1,6 +1,6 @@
-//! Serves the shards' change logs and run keys to the standing verification.
+//! Serves the shards' change logs and run keys to the standing verification and to backups.
 
-use cluster_shard::{LogPage, LogPosition, LogRead, Shard};
+use cluster_shard::{LogPage, LogPosition, LogRead, Shard, backup_reader};
 use namespaces::ClusterInfo;
 use proto_ids::{ClusterName, NamespaceId, RunKey};
 use proto_messages::time;
@@ -27,10 +27,16 @@ impl ReplicationHost {
         &self,
         request: &PollShardChangesRequest,
     ) -> Result<PollShardChangesResponse, Status> {
-        let name = ClusterName::new(&request.remote_cluster);
-        let remote = self.deps.clusters.get(&name).ok_or_else(|| {
-            Status::failed_precondition(format!("cluster {name} is unknown to this host"))
-        })?;
+        let (name, remote) = match request.namespace_ids.as_slice() {
+            [id] if request.for_backup => (backup_reader(&NamespaceId::new(id)), None),
+            _ => {
+                let name = ClusterName::new(&request.remote_cluster);
+                let remote = self.deps.clusters.get(&name).ok_or_else(|| {
+                    Status::failed_precondition(format!("cluster {name} is unknown to this host"))
+                })?;
+                (name, Some(remote))
+            }
+        };
         let shard_count = self.deps.clusters.current().shard_count.max(1) as usize;
         let mut read = LogRead {
             cluster: name,
@@ -48,12 +54,21 @@ impl ReplicationHost {
                 let index = (shard.id().get() - 1) as usize;
                 read.after = log_position(request.positions.get(index));
                 read.stored = log_position(request.stored_positions.get(index));
-                let Some(page) = shard.read_change_log(&read) else {
+                let Some(mut page) = shard.read_change_log(&read) else {
                     continue;
                 };
+                if !request.for_backup {
+                    page.deleted.clear();
+                }
                 changes = page_to_wire(page);
             }
-            changes.progress = Some(progress(&shard, &remote));
+            changes.progress = Some(match &remote {
+                Some(remote) => progress(&shard, remote),
+                None => ShardProgress {
+                    shard_id: shard.id().get(),
+                    ..ShardProgress::default()
+                },
+            });
             response.shards.push(changes);
         }
         Ok(response)
@@ -146,6 +161,7 @@ fn page_to_wire(page: LogPage) -> ShardChanges {
         unread_age: Some(time::duration_to_proto(page.unread_age)),
         runs: page.runs.iter().map(key_to_wire).collect(),
         counts: counts.collect(),
+        deleted_runs: page.deleted.iter().map(key_to_wire).collect(),
     }
 }
 

@@ -5,23 +5,25 @@ use std::time::Duration;
 use proto_ids::{ClusterName, NamespaceId, RunKey, ShardId, TaskId, maps::HashMap};
 use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
 use proto_replication::meridian::replication::v1::{
-    ApplyRequest, ApplyResponse, AwaitConfirmationRequest, AwaitConfirmationResponse,
-    CompareRunsResponse, CompareShardRunsRequest, CompareWithPeerRequest, CompareWithPeerResponse,
-    FlushBufferedEventsRequest, FlushBufferedEventsResponse, FreezeNamespaceRequest,
-    FreezeNamespaceResponse, GetHistoryDigestsResponse, GetShardHistoryDigestsRequest,
-    GetShardReplicationStatusRequest, GetShardReplicationStatusResponse, ListChangedRunsRequest,
-    ListChangedRunsResponse, ListShardRunKeysRequest, ListShardRunKeysResponse,
-    ListShardRunsRequest, ListShardRunsResponse, ListShardUnreplicatedRequest,
-    ListShardUnreplicatedResponse, PollShardChangesRequest, PollShardChangesResponse,
-    RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest, RepeatDeletionsResponse,
-    UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
+    ActivateRunsResponse, ApplyRequest, ApplyResponse, AwaitConfirmationRequest,
+    AwaitConfirmationResponse, CompareRunsResponse, CompareShardRunsRequest,
+    CompareWithPeerRequest, CompareWithPeerResponse, CopiedRunsRequest, ExportRunsRequest,
+    ExportRunsResponse, FlushBufferedEventsRequest, FlushBufferedEventsResponse,
+    FreezeNamespaceRequest, FreezeNamespaceResponse, GetHistoryDigestsResponse, GetReplaysResponse,
+    GetShardHistoryDigestsRequest, GetShardReplicationStatusRequest,
+    GetShardReplicationStatusResponse, ImportRunsRequest, ImportRunsResponse,
+    ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
+    ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
+    ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
+    PollShardChangesResponse, RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest,
+    RepeatDeletionsResponse, UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
 };
 use proto_services::meridian::replication::v1::replication_apply_service_server::ReplicationApplyService;
 use replication_peer::wire;
 use tonic::{Request, Response, Status};
 
 use super::{ReplicationHost, run_key, standing};
-use crate::apply::status;
+use crate::{apply::status, copy};
 
 /// Rows looked at for one page of the tail.
 const TAIL_PAGE_MAX: usize = 1_000;
@@ -310,5 +312,41 @@ impl ReplicationApplyService for ReplicationHost {
     ) -> Result<Response<FlushBufferedEventsResponse>, Status> {
         let flushed = self.flush_buffered(request.into_inner()).await;
         flushed.map(Response::new)
+    }
+
+    async fn export_runs(
+        &self,
+        request: Request<ExportRunsRequest>,
+    ) -> Result<Response<ExportRunsResponse>, Status> {
+        let request = request.into_inner();
+        let shard = self.shard(request.shard_id).await?;
+        copy::export(&shard, request).await.map(Response::new)
+    }
+
+    async fn import_runs(
+        &self,
+        request: Request<ImportRunsRequest>,
+    ) -> Result<Response<ImportRunsResponse>, Status> {
+        let request = request.into_inner();
+        let shard = self.shard(request.shard_id).await?;
+        copy::import(&shard, request).await.map(Response::new)
+    }
+
+    async fn activate_runs(
+        &self,
+        request: Request<CopiedRunsRequest>,
+    ) -> Result<Response<ActivateRunsResponse>, Status> {
+        let request = request.into_inner();
+        let shard = self.shard(request.shard_id).await?;
+        copy::activate(&shard, request).await.map(Response::new)
+    }
+
+    async fn get_replays(
+        &self,
+        request: Request<CopiedRunsRequest>,
+    ) -> Result<Response<GetReplaysResponse>, Status> {
+        let request = request.into_inner();
+        let shard = self.shard(request.shard_id).await?;
+        copy::replays(&shard, request).await.map(Response::new)
     }
 }

@@ -8,6 +8,7 @@
 //! still runs of it reaches neither network nor store.
 
 mod audit;
+mod bucket;
 mod clock;
 mod logs;
 mod network;
@@ -30,6 +31,7 @@ pub use audit::{
     Audited, at_rest, audit,
     branches::{Branches, stored_branches},
 };
+pub use bucket::Bucket;
 pub use clock::HostClock;
 pub use cluster_server::check_settings;
 pub use logs::log_to;

@@ -53,6 +53,8 @@ pub enum Checker {
     Visibility,
     /// The persisted state alone is enough to recover, and all queues drain at the end.
     StoredState,
+    /// A restore from the namespace's backup has the histories as of its time (`world.backup`).
+    Backups,
     /// No history branch lost a conflict (`limits.no_branches`).
     NoBranches,
     /// No start or signal failed (`limits.no_failed_calls`), or few did in a live drill.

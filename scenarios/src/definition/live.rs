@@ -44,6 +44,7 @@ impl Drill {
                 !world.namespace_in.is_empty(),
                 "world.namespace_in must be empty",
             ),
+            (world.backup, "world.backup needs a simulation"),
             (
                 !world.settings.is_empty(),
                 "world.settings changes cluster-wide settings",

@@ -29,6 +29,8 @@ pub(crate) enum Shape {
     Grey,
     /// Three clusters.
     ThreeClusters,
+    /// A namespace with a continuous backup.
+    Backup,
 }
 
 /// The result of one seed.

@@ -69,6 +69,7 @@ pub(super) struct Plan<'a> {
     /// The certificate of the drill's own clients.
     pub(super) client_tls: Option<Tls>,
     pub(super) witness: Option<SocketAddr>,
+    pub(super) archival: Option<Value>,
 }
 
 impl Cluster {
@@ -129,6 +130,7 @@ impl Cluster {
                 keyspace: plan.keyspace.as_ref(),
                 tls: plan.tls.as_ref(),
                 authorization: plan.authorization.clone(),
+                archival: plan.archival.clone(),
                 services: ports,
                 frontend,
                 metrics: told_at,

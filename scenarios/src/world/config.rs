@@ -18,6 +18,7 @@ pub(super) struct Settings<'a> {
     pub(super) keyspace: Option<&'a Value>,
     pub(super) tls: Option<&'a Files>,
     pub(super) authorization: Option<Value>,
+    pub(super) archival: Option<Value>,
     /// The ports of each service this process runs.
     pub(super) services: &'a [ServicePorts],
     /// A frontend of this cluster.
@@ -70,6 +71,9 @@ fn document(s: &Settings<'_>) -> Value {
     }
     if let Some(authorization) = &s.authorization {
         document["global"]["authorization"] = authorization.clone();
+    }
+    if let Some(archival) = &s.archival {
+        document["archival"] = archival.clone();
     }
     if let Some(keyspace) = s.keyspace {
         document["persistence"]["defaultStore"] = json!("main");
@@ -149,6 +153,7 @@ mod tests {
             keyspace: None,
             tls: None,
             authorization: None,
+            archival: None,
             services: &[ServicePorts {
                 service: "frontend".into(),
                 grpc: 7000,

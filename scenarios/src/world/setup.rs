@@ -52,6 +52,9 @@ impl World {
         for side in sides.iter().filter(|s| drill.homes().contains(&s.cluster)) {
             wait_until_whole(side).await?;
         }
+        if let Some(first) = sides.first().filter(|_| drill.backup) {
+            super::backup::enable(first).await?;
+        }
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use proto_failover::meridian::failover::v1::{self as wire, Protection};
 use serde::Serialize;
 
+use super::backups::{Backup, NamespaceCopy};
 use crate::{
     automatic::Problem,
     grpc_error,
@@ -19,6 +20,8 @@ pub(super) struct Report {
     pub clusters: Vec<Cluster>,
     pub witness: Option<Witness>,
     pub namespaces: Vec<Namespace>,
+    pub backups: Vec<Backup>,
+    pub copies: Vec<NamespaceCopy>,
     pub problems: Vec<Problem>,
     pub last_event: Option<Event>,
     pub events_error: Option<String>,
@@ -99,6 +102,12 @@ impl From<wire::GetStatusResponse> for Report {
                 .namespaces
                 .into_iter()
                 .map(Namespace::from)
+                .collect(),
+            backups: response.backups.into_iter().map(Backup::from).collect(),
+            copies: response
+                .copies
+                .into_iter()
+                .map(NamespaceCopy::from)
                 .collect(),
             problems: response.problems.into_iter().map(Problem::from).collect(),
             last_event: response.last_operation.map(Event::from),

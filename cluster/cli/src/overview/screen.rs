@@ -19,6 +19,8 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
         vec![headline(report)],
         namespace_table(&groups),
         site_table(report),
+        backups(report),
+        copies(report),
         problems(report),
         last_event(report),
         next_steps(&groups),
@@ -189,6 +191,25 @@ fn hosts(cluster: &Cluster) -> String {
             _ => format!("{}: {}", services.join("+"), abbreviate(&addresses)),
         });
     Vec::from_iter(groups).join("; ")
+}
+
+/// Those that are behind come first.
+fn backups(report: &Report) -> Vec<String> {
+    let mut backups = Vec::from_iter(&report.backups);
+    backups.sort_by_key(|backup| backup.is_current);
+    let shown = backups.iter().take(NAMES_SHOWN).map(|backup| backup.line());
+    let more = backups.len().saturating_sub(NAMES_SHOWN);
+    titled("Backups", shown.chain(omitted(more)))
+}
+
+fn copies(report: &Report) -> Vec<String> {
+    let shown = report
+        .copies
+        .iter()
+        .take(NAMES_SHOWN)
+        .map(|copy| copy.line());
+    let more = report.copies.len().saturating_sub(NAMES_SHOWN);
+    titled("Copies", shown.chain(omitted(more)))
 }
 
 fn problems(report: &Report) -> Vec<String> {

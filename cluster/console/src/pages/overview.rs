@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tonic::Status;
 
-use super::timeline;
+use super::{backups, timeline};
 use crate::{
     command::Command,
     diagram::diagram,
@@ -40,6 +40,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
         div.notices { (outages(visit, &snapshot, &rows)) (warnings(&snapshot)) }
         (diagram(&snapshot.topology, &snapshot.status, &namespaces))
         (namespace_table(visit, &rows))
+        (backups::cards(&snapshot.status))
         (timeline::last_event(&snapshot.status))
         (Command::new(visit, "status").flag("--watch", true))
     };

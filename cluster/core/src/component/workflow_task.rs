@@ -26,7 +26,7 @@ pub(crate) use self::{
 pub use self::{
     completion::{CompleteWorkflowTask, OversizedCompletion},
     request::{
-        FailWorkflowTask, FlushBufferedEvents, MoveToNormalQueue, ResetSticky,
+        FailWorkflowTask, FlushBufferedEvents, MoveToNormalQueue, RequestWorkflowTask, ResetSticky,
         ScheduleFirstWorkflowTask, StartWorkflowTask, TakeOverWorkflowTask,
         WithdrawWorkflowTaskStart,
     },

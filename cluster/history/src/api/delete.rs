@@ -68,7 +68,11 @@ async fn has_relatives_elsewhere(
     key: &RunKey,
 ) -> Result<bool, Status> {
     let namespace = engine.deps.registry.by_id(&key.namespace_id);
-    if !namespace.is_some_and(|namespace| namespace.is_deleted() && engine.is_active(&namespace)) {
+    // The relatives and callers that a copied run names belong to its original.
+    let notifies = namespace.is_some_and(|namespace| {
+        namespace.is_deleted() && engine.is_active(&namespace) && !namespace.is_inert_copy()
+    });
+    if !notifies {
         return Ok(false);
     }
     let found = shard.read(key, |ms| {

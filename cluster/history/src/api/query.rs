@@ -77,7 +77,8 @@ async fn serve(
     api_request: public::QueryWorkflowRequest,
     until: Instant,
 ) -> Result<public::QueryWorkflowResponse, Status> {
-    let mut is_active = engine.is_active(&*engine.namespace(&key.namespace_id).await?);
+    let namespace = engine.namespace(&key.namespace_id).await?;
+    let mut is_active = engine.is_active(&namespace);
     if !is_active {
         // The frontend may already know of a failover, after which workers must drop their caches.
         let caught_up = Box::pin(engine.deps.registry.catch_up()).await;
@@ -90,7 +91,8 @@ async fn serve(
     let left = until.saturating_duration_since(Instant::now());
     let query_context = QueryContext {
         condition: api_request.query_reject_condition(),
-        is_active,
+        // Like a standby, a paused copy dispatches no workflow task that could carry the query.
+        is_active: is_active && !namespace.holds_tasks(),
         until: engine.now().plus(left),
     };
     loop {

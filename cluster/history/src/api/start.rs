@@ -376,10 +376,15 @@ impl StartParams {
         let policies = policy::IdPolicies::of(&request, default_conflict);
         let is_paced =
             (engine.deps.settings).get_for_namespace(&settings::PACED_IDS, &request.namespace);
+        let holds_tasks = || {
+            let namespace = engine.deps.registry.by_id(&key.namespace_id);
+            namespace.is_some_and(|namespace| namespace.holds_tasks())
+        };
         let start = Start {
             attempt: 1,
             first_workflow_task_backoff: backoff.unwrap_or_default(),
             eager: request.request_eager_execution
+                && !holds_tasks()
                 && (engine.deps.settings)
                     .get_for_namespace(&namespaces::limits::EAGER_START, &request.namespace),
             request: Box::new(request),

@@ -103,7 +103,7 @@ pub async fn verify_child(
     }
 }
 
-fn first_run_of(found: &public::DescribeWorkflowExecutionResponse) -> &str {
+pub(super) fn first_run_of(found: &public::DescribeWorkflowExecutionResponse) -> &str {
     let info = found.workflow_execution_info.as_ref();
     info.map_or("", |info| &info.first_run_id)
 }

@@ -265,6 +265,7 @@ impl World {
             tasks: tasks.child("matching"),
         }));
         shards.run_queues(executors(ExecutorDeps {
+            clock: clock.clone(),
             archiver: Archiver::start(
                 archives.clone(),
                 Backlog::new(store.store().record),

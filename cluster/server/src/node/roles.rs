@@ -15,10 +15,7 @@ use cluster_history::{
 };
 use cluster_matching::{MatchingDeps, MatchingService};
 use cluster_membership::{Membership, Role};
-use cluster_rpc::{
-    ChannelOptions, Channels, Gate, HistoryClient, INTERNAL_MESSAGE_BYTES_MAX, MatchingClient,
-    ReplicationClient, serve::PUBLIC_MESSAGE_BYTES_MAX, tuned,
-};
+use cluster_rpc::{Gate, INTERNAL_MESSAGE_BYTES_MAX, serve::PUBLIC_MESSAGE_BYTES_MAX, tuned};
 use cluster_runtime::task::Tasks;
 use cluster_shard::{Shards, ShardsDeps, ShardsOptions};
 use namespaces::ReconnectedWorkers;
@@ -60,6 +57,7 @@ use super::parallelism::{self, BACKLOG_WRITERS, VISIBILITY_WRITERS};
 use crate::{
     config::{NodeConfig, RedirectionPolicy},
     node::{
+        clients::{self, Clients},
         context::NodeContext,
         failover::{self, FailoverState},
     },
@@ -74,15 +72,6 @@ pub(super) struct Running {
     pub(super) monitor: Option<replication_failover::Monitor>,
 }
 
-/// Handles on the internal services, wherever they are.
-#[derive(Clone)]
-struct Clients {
-    channels: Channels,
-    history: HistoryClient,
-    matching: MatchingClient,
-    replication: ReplicationClient,
-}
-
 pub(super) async fn run(
     config: &NodeConfig,
     roles: &BTreeSet<Role>,
@@ -90,7 +79,7 @@ pub(super) async fn run(
     membership: &Membership,
     tasks: &Tasks,
 ) -> anyhow::Result<Running> {
-    let clients = clients(config, context, membership);
+    let clients = clients::connect(config, context, membership);
     let mut running = Running {
         routes: BTreeMap::new(),
         readiness: Readiness::new(),
@@ -150,34 +139,6 @@ pub(super) async fn run(
         watch.start(tasks);
     }
     Ok(running)
-}
-
-fn clients(config: &NodeConfig, context: &NodeContext, membership: &Membership) -> Clients {
-    let shards = context.clusters.current().shard_count;
-    let channels = Channels::new(
-        context.env.network.clone(),
-        context.certificates.within.clone(),
-        ChannelOptions {
-            connections: parallelism::connections(context),
-            is_simulated: context.env.is_simulated,
-            ..ChannelOptions::within_cluster()
-        },
-    )
-    .watched();
-    if config.membership.alone {
-        return Clients {
-            channels,
-            history: HistoryClient::local(shards),
-            matching: MatchingClient::local(),
-            replication: ReplicationClient::local(shards),
-        };
-    }
-    Clients {
-        history: HistoryClient::routed(membership.clone(), channels.clone(), shards),
-        matching: MatchingClient::routed(membership.clone(), channels.clone()),
-        replication: ReplicationClient::routed(membership.clone(), channels.clone(), shards),
-        channels,
-    }
 }
 
 fn history(
@@ -263,6 +224,7 @@ fn history(
         ),
         outbound: outbound(context),
         archiver,
+        clock: clock.clone(),
         metrics: context.metrics.clone(),
     });
     shards.run_queues(host.extend_executors(executors, clients.replication.clone()));
@@ -393,6 +355,7 @@ fn worker(
     replication::namespaces::start(deps, &jobs);
     failover::start_jobs(context, membership, &jobs);
     replication::recovery::start(recovery(context), &jobs);
+    context.start_backup_jobs(&clients.replication, &jobs, &tasks);
     let deps = ResyncDeps {
         store: VerificationStore::new(context.store.queue.clone()),
         remotes: context.remotes().for_bulk(),
@@ -495,5 +458,6 @@ fn frontend(
         PUBLIC_MESSAGE_BYTES_MAX
     ));
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);
+    context.mount_backups(&clients.replication, &mut mount, tasks);
     running.routes.insert(Role::Frontend, mount);
 }

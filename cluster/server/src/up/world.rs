@@ -13,8 +13,9 @@ use cluster_membership::Role;
 
 use super::UpArgs;
 use crate::config::{
-    ClusterConfig, DatastoreConfig, DynamicConfig, HttpConfig, MembershipConfig, NodeConfig,
-    RedirectionPolicy, RoleAddress, TlsClient, TlsConfig, TlsGroup, TlsServer, VisibilityConfig,
+    ArchivalConfig, ClusterConfig, DatastoreConfig, DynamicConfig, HttpConfig, MembershipConfig,
+    NodeConfig, RedirectionPolicy, RoleAddress, TlsClient, TlsConfig, TlsGroup, TlsServer,
+    VisibilityConfig,
 };
 
 /// Names of the clusters, in order.
@@ -57,7 +58,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                 datastore: datastore(args, name),
                 visibility: VisibilityConfig::Default,
                 secondary_visibility: None,
-                archival: Default::default(),
+                archival: backup_storage(args)?,
                 cluster: ClusterConfig {
                     name: (*name).into(),
                     master: NAMES[0].into(),
@@ -120,6 +121,15 @@ fn datastore(args: &UpArgs, name: &str) -> DatastoreConfig {
             path: args.data.join(format!("{name}.db")),
         },
     }
+}
+
+/// Allows backups of namespaces in the folder `backups` of the data directory. Archival stays off.
+fn backup_storage(args: &UpArgs) -> anyhow::Result<ArchivalConfig> {
+    let mut config = ArchivalConfig::default();
+    let root = std::path::absolute(args.data.join("backups"))?;
+    config.history.allowed_roots = vec![format!("file://{}", root.display())];
+    config.history.providers.filestore = Some(Default::default());
+    Ok(config)
 }
 
 fn roles(public: SocketAddr, peer: Option<SocketAddr>) -> BTreeMap<Role, RoleAddress> {

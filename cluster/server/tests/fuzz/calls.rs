@@ -23,10 +23,11 @@ use crate::{
 /// Calls at once.
 const CALLERS: usize = 32;
 /// The services on the frontend's port that the table of RPCs does not have.
-const OWN: [&str; 3] = [
+const OWN: [&str; 4] = [
     "meridian.replication.v1.ReplicationExtensionService",
     "meridian.audit.v1.AuditService",
     "meridian.failover.v1.FailoverService",
+    "meridian.backup.v1.BackupService",
 ];
 
 /// A call that goes on after its deadline.

@@ -171,6 +171,7 @@ pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
         "meridian.replication.v1.ReplicationExtensionService",
         "meridian.audit.v1.AuditService",
         "meridian.failover.v1.FailoverService",
+        "meridian.backup.v1.BackupService",
     ];
     let own = own
         .into_iter()

@@ -84,7 +84,12 @@ impl Shards {
             let now: HashMap<_, _> = registry
                 .all()
                 .into_iter()
-                .map(|n| (n.id.clone(), (n.failover_version, n.pause.is_on())))
+                .map(|n| {
+                    (
+                        n.id.clone(),
+                        (n.failover_version, n.pause.is_on() || n.holds_tasks()),
+                    )
+                })
                 .collect();
             for shard in self.owned() {
                 shard.wake_namespaces(|id| {

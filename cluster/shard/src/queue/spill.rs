@@ -56,13 +56,14 @@ impl Shard {
         Ok(())
     }
 
-    /// Makes the spilled tasks of the selected namespaces due, unless this cluster is their standby.
+    /// Makes the spilled tasks of the selected namespaces due, unless they would only be parked again.
     pub(super) fn release_spill(&self, is_selected: impl Fn(&NamespaceId) -> bool) {
         let registry = &self.0.host.deps.registry;
         let mut ids = self.0.queues.state.lock().spill.namespaces();
         ids.retain(|id| {
             is_selected(id)
-                && (registry.by_id(id)).is_none_or(|n| self.write_right(&n) != WriteRight::Standby)
+                && (registry.by_id(id))
+                    .is_none_or(|n| !n.holds_tasks() && self.write_right(&n) != WriteRight::Standby)
         });
         let asleep = (self.0.queues.state.lock().spill).release(|id| ids.contains(id));
         for key in asleep {

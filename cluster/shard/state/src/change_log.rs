@@ -1,4 +1,4 @@
-//! The log of a shard's changed runs, from which the standing verification reads.
+//! The log of a shard's changed runs, from which the standing verification and backups read.
 //!
 //! The log is served from memory, and stored in the outbox: each commit that changes a run marks its
 //! outbox row, and marked rows are kept until every reader has stored a later position. A new owner
@@ -43,7 +43,7 @@ const UNKNOWN_AGE: Duration = Duration::from_secs(20 * 365 * 86_400);
 /// The arguments of [`ChangeLog::read`].
 #[derive(Clone, Debug, Default)]
 pub struct LogRead {
-    /// The remote cluster with which the reader compares.
+    /// The remote cluster with which the reader compares, or a [`backup_reader`].
     pub cluster: ClusterName,
     /// Changes of other namespaces are skipped.
     pub namespaces: BTreeSet<NamespaceId>,
@@ -72,8 +72,15 @@ pub struct LogPage {
     pub unread_age: Duration,
     /// The changed runs.
     pub runs: Vec<RunKey>,
+    /// The deleted runs.
+    pub deleted: Vec<RunKey>,
     /// The changes in the number of runs.
     pub counts: BTreeMap<NamespaceId, RunCount>,
+}
+
+/// Returns the name under which a namespace's backup reads the log.
+pub fn backup_reader(namespace_id: &NamespaceId) -> ClusterName {
+    ClusterName::new(format!("backup/{namespace_id}"))
 }
 
 /// The changed runs of a shard, in the order of their last change.
@@ -226,14 +233,16 @@ impl ChangeLog {
         self.is_stored && self.needed_after() < self.last
     }
 
-    /// Returns the state to store with the next trim of the outbox. A cluster without remote clusters
-    /// stores none, so that the next owner marks no rows.
+    /// Returns the state to store with the next trim of the outbox. A log that is not in use stores
+    /// none, so that the next owner marks no rows.
     pub fn next_stored(&mut self, has_remotes: bool) -> Option<StoredLog> {
-        self.complete_after = match has_remotes {
-            true => self.needed_after(),
-            false => self.complete_after.max(self.last),
+        let is_in_use = self.is_in_use(has_remotes);
+        self.complete_after = if is_in_use {
+            self.needed_after()
+        } else {
+            self.complete_after.max(self.last)
         };
-        (self.is_stored && has_remotes).then(|| StoredLog {
+        (self.is_stored && is_in_use).then(|| StoredLog {
             epoch: self.epoch,
             owners: self.owner.ends(self.last),
             instances: match self.open_removals {
@@ -244,6 +253,18 @@ impl ChangeLog {
             complete_after: self.complete_after,
             readers: self.readers.keys().cloned().collect(),
         })
+    }
+
+    /// Whether a verification or a backup needs the log.
+    pub fn is_in_use(&self, has_remotes: bool) -> bool {
+        has_remotes || !self.readers.is_empty()
+    }
+
+    /// Whether the namespace's backup has yet to store a change that this owner made to the run.
+    pub fn awaits_backup(&self, key: &RunKey) -> bool {
+        let reader = self.readers.get(&backup_reader(&key.namespace_id));
+        let changed = self.entries.newest_position(key);
+        reader.is_some_and(|reader| Some(reader.stored) < changed)
     }
 
     /// Whether the log is stored, but `stored` does not have this owner's id yet.
@@ -340,6 +361,9 @@ impl ChangeLog {
             }
             if entry.change.source.is_some() && entry.change.source != received {
                 page.runs.push(entry.key.clone());
+            }
+            if entry.change.count.runs < 0 {
+                page.deleted.push(entry.key.clone());
             }
             if entry.change.count != RunCount::default() {
                 let count = page.counts.entry(entry.key.namespace_id.clone());

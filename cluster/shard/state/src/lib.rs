@@ -34,7 +34,7 @@ pub use ack_levels::AckLevels;
 pub use attempts::{Attempts, FIRST_PAUSE};
 pub use change_log::{
     ChangeLog, ChangeSource, LogPage, LogPosition, LogRead, RunChange, RunCount, StoredChange,
-    StoredLog,
+    StoredLog, backup_reader,
 };
 pub use changes::{ChangedRuns, Changes};
 pub use confirmations::{Awaited, Confirmation, Confirmations};

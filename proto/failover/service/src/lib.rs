@@ -1,4 +1,4 @@
-//! The gRPC traits, servers and clients of `FailoverService` and `RoutingService`.
+//! The gRPC traits, servers and clients of `FailoverService`, `BackupService` and `RoutingService`.
 #![allow(clippy::all, missing_docs)]
 
 proto_services::include_services!();

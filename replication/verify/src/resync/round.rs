@@ -231,6 +231,7 @@ impl Verifier {
             position: shard.position,
         };
         PollShardChangesRequest {
+            for_backup: false,
             remote_cluster: self.cluster.to_string(),
             progress_only: false,
             namespace_ids: self.namespaces.keys().map(ToString::to_string).collect(),

@@ -249,6 +249,16 @@ impl Decide for ScheduleFirstWorkflowTask {
     }
 }
 
+/// Schedules a workflow task although the run has no new events, so that a worker replays it.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestWorkflowTask;
+
+impl Decide for RequestWorkflowTask {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        decision.schedule_workflow_task()
+    }
+}
+
 /// Gives buffered events their place in history, at the price of the workflow task in flight: before a planned failover
 /// other clusters have to get them. The next attempt is a first one, since the worker is not at fault.
 #[derive(Clone, Copy, Debug)]

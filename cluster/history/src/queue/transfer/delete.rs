@@ -1,6 +1,7 @@
 //! Removes a run: when a client asked for it, and when retention has passed.
 
-use proto_ids::RunKey;
+use namespaces::FINAL_BACKUP_WITHIN;
+use proto_ids::{RunKey, Timestamp};
 
 use cluster_archive::Trigger;
 use cluster_core::{MutableState, Task};
@@ -38,6 +39,9 @@ pub async fn requested(
     };
     let version_before = failover_version();
     if mode == ExecutionMode::Active {
+        if waits_for_backup(deps, shard, task) {
+            return Outcome::Retry(LATER);
+        }
         match close::close(deps, shard, &task.run).await {
             Outcome::Done => {}
             outcome => return outcome,
@@ -63,6 +67,16 @@ pub async fn requested(
         removal.finish_with_loss();
     }
     outcome
+}
+
+/// A backup reads a run some seconds after it has changed. If the run were gone by then, a restore
+/// could not reach the moment before its deletion. A backup that is stuck delays it only briefly.
+fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bool {
+    let namespace = deps.registry.by_id(&task.run.namespace_id);
+    let now = Timestamp::from_nanos(deps.clock.now_nanos());
+    namespace.is_some_and(|namespace| namespace.backup().is_some())
+        && now.since(task.at) < FINAL_BACKUP_WITHIN
+        && shard.awaits_backup(&task.run)
 }
 
 /// Whether a later active cluster has continued the run since the request. That cluster keeps the

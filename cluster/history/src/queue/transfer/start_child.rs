@@ -2,6 +2,7 @@
 //! parent records it; then the child's first workflow task is released. Each step finds out by itself
 //! whether it was done before.
 
+mod missing;
 mod replaced;
 mod versioning;
 
@@ -70,7 +71,13 @@ pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Ev
         Err(error) => return after_read(error),
     };
     if wanted.child.started_event_id.get() > 0 {
-        return release(deps, task, &wanted.child, wanted.child.run_id.as_str()).await;
+        match missing::is_missing_from_copy(deps, &wanted).await {
+            Ok(true) => {}
+            Ok(false) => {
+                return release(deps, task, &wanted.child, wanted.child.run_id.as_str()).await;
+            }
+            Err(error) => return after_call(&error, &task.run),
+        }
     }
     // Whatever its parent-close policy: the parent has closed before the child was there to be closed or left.
     if !wanted.is_open {

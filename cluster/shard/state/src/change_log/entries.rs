@@ -109,6 +109,10 @@ impl Entries {
         );
     }
 
+    pub fn newest_position(&self, key: &RunKey) -> Option<u64> {
+        self.newest.get(key).copied()
+    }
+
     pub fn finish_inheriting(&mut self) {
         self.newest_inherited = HashMap::default();
     }

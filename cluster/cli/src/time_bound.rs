@@ -1,4 +1,4 @@
-//! Parses `--since` and `--until`.
+//! Parses `--since`, `--until` and `--at`.
 
 use std::{str::FromStr, time::Duration};
 
@@ -16,7 +16,7 @@ pub enum TimeBound {
 }
 
 impl TimeBound {
-    pub(super) fn resolve(self, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn resolve(self, now: Timestamp) -> Option<Timestamp> {
         match self {
             Self::Unbounded => None,
             Self::At(at) => Some(at),

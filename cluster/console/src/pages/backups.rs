@@ -1,0 +1,65 @@
+//! The overview's cards of backups, and of restores and rehearsals that are in progress.
+
+use maud::{Markup, html};
+use proto_failover::meridian::{
+    backup::v1::{BackupStatus, CopyStatus},
+    failover::v1::GetStatusResponse,
+};
+
+use crate::{
+    format,
+    widgets::{self, Tone},
+};
+
+/// A card without rows is left out.
+pub(super) fn cards(status: &GetStatusResponse) -> Markup {
+    let backup_columns = [
+        "Namespace",
+        "State",
+        "Latest restorable time",
+        "Earliest restorable time",
+        "Storage",
+    ];
+    let copy_columns = ["Namespace", "State", "Copy of", "As of"];
+    html! {
+        @if !status.backups.is_empty() {
+            (widgets::card("Backups", html! {}, widgets::table(backup_columns, status.backups.iter().map(backup_cells))))
+        }
+        @if !status.copies.is_empty() {
+            (widgets::card("Restores and rehearsals", html! {}, widgets::table(copy_columns, status.copies.iter().map(copy_cells))))
+        }
+    }
+}
+
+fn backup_cells(backup: &BackupStatus) -> [Markup; 5] {
+    let state = if backup.is_current {
+        widgets::badge(Tone::Good, "Current")
+    } else if backup.latest_time.is_some() {
+        widgets::badge(Tone::Warn, "Behind")
+    } else {
+        widgets::badge(Tone::Warn, "Nothing to restore yet")
+    };
+    [
+        html! { (backup.namespace) },
+        html! { (state) (widgets::folded(&backup.error)) },
+        widgets::time(backup.latest_time.as_ref()),
+        widgets::time(backup.earliest_time.as_ref()),
+        html! { (backup.uri) small { "Retention " (format::wire_span(backup.retention.as_ref())) } },
+    ]
+}
+
+fn copy_cells(copy: &CopyStatus) -> [Markup; 4] {
+    let state = if !copy.is_filled {
+        "Copying"
+    } else if copy.is_rehearsal {
+        "Replaying"
+    } else {
+        "Paused until you resume it"
+    };
+    [
+        html! { (copy.namespace) },
+        html! { (state) },
+        html! { (copy.source_namespace) },
+        widgets::time(copy.time.as_ref()),
+    ]
+}

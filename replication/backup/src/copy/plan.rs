@@ -1,0 +1,234 @@
+//! Resolves an operator's source and time to what a copy reads.
+
+use std::time::Duration;
+
+use namespaces::{CopySource, Namespace};
+use proto_failover::meridian::backup::v1::{
+    Base, CopyOptions, Manifest, SegmentRange, SettingsReference, Source, source::Kind,
+};
+use proto_ids::Timestamp;
+use proto_replication::meridian::replication::v1::CopiedSettings;
+
+use crate::{
+    deps::BackupDeps,
+    error::{Error, Result},
+    storage::{Catalog, Objects, Restorable, segment_name},
+    times,
+};
+
+/// A restore also reads the changes of this long after its time. A slow commit, or a host whose
+/// clock is behind, can put an earlier event among them.
+const READ_AHEAD: Duration = Duration::from_secs(30);
+
+pub(crate) struct Plan {
+    pub source: CopySource,
+    pub time: Timestamp,
+    pub settings: CopiedSettings,
+    /// Both are `None` if the source is a namespace.
+    pub segments: Option<SegmentRange>,
+    pub restorable: Option<Restorable>,
+    pub warnings: Vec<String>,
+}
+
+impl Plan {
+    pub async fn resolve(
+        deps: &BackupDeps,
+        source: &Source,
+        options: &CopyOptions,
+    ) -> Result<Self> {
+        let time = source.time.map(|time| times::from_wire(Some(time)));
+        match &source.kind {
+            Some(Kind::BackupUri(uri)) => Self::of_backup(deps, uri, time, options).await,
+            Some(Kind::Namespace(name)) => {
+                let namespace = deps.registry.resolve(&name.as_str().into()).await?;
+                let namespace = namespace.filter(|namespace| !namespace.is_deleted());
+                let missing =
+                    || Error::Refused(format!("namespace {name} does not exist in this cluster"));
+                Self::of_namespace(deps, &*namespace.ok_or_else(missing)?, time, options)
+            }
+            None => Err(Error::Refused("the request names no source".to_owned())),
+        }
+    }
+
+    fn of_namespace(
+        deps: &BackupDeps,
+        namespace: &Namespace,
+        time: Option<Timestamp>,
+        options: &CopyOptions,
+    ) -> Result<Self> {
+        check_replica(deps, namespace, options)?;
+        let now = deps.now();
+        if let Some(time) = time.filter(|time| now < *time) {
+            return Err(Error::Refused(format!(
+                "{} is in the future; the cluster's time is {}",
+                times::text(time),
+                times::text(now)
+            )));
+        }
+        let warning = "the runs that have been deleted or have expired since that time are missing, \
+                       because no backup is read";
+        Ok(Self {
+            source: CopySource {
+                namespace_id: namespace.id.clone(),
+                name: namespace.name.clone(),
+                backup_uri: None,
+            },
+            time: time.unwrap_or(now),
+            settings: namespace.copied_settings(),
+            segments: None,
+            restorable: None,
+            warnings: Vec::from_iter(time.map(|_| warning.to_owned())),
+        })
+    }
+
+    async fn of_backup(
+        deps: &BackupDeps,
+        uri: &str,
+        time: Option<Timestamp>,
+        options: &CopyOptions,
+    ) -> Result<Self> {
+        let objects = Objects::open(deps, uri)?;
+        let catalog = Catalog::read(&objects).await?;
+        let mut warnings = Vec::from_iter(catalog.damaged.values().cloned());
+        if let (Some(cause), false) = (warnings.first(), options.skip_damaged) {
+            return Err(Error::Damaged(format!(
+                "{cause}. It is a manifest, so every run of its period is affected. Put an intact \
+                 copy back, or pass --skip-damaged to use the backup's other periods"
+            )));
+        }
+        let restorable = catalog.restorable().ok_or_else(|| {
+            Error::Refused(if catalog.chains.is_empty() {
+                format!("there is no backup at {uri}")
+            } else {
+                format!("the backup at {uri} does not have all runs yet")
+            })
+        })?;
+        let time = time.unwrap_or(restorable.latest);
+        let (chain, base) = catalog.select(time).ok_or_else(|| {
+            Error::Refused(format!(
+                "the backup can restore the times from {} to {}, but not {}. A running backup \
+                 reaches a time within about 30 s",
+                times::text(restorable.earliest),
+                times::text(restorable.latest),
+                times::text(time)
+            ))
+        })?;
+        let base_end = times::from_wire(base.end_time);
+        if time < base_end {
+            warnings.push(format!(
+                "the backup was interrupted around that time, so the runs that were deleted between \
+                 then and {} are missing",
+                times::text(base_end)
+            ));
+        }
+        Ok(Self {
+            source: CopySource {
+                namespace_id: chain.namespace_id.as_str().into(),
+                name: chain.namespace.as_str().into(),
+                backup_uri: Some(uri.to_owned()),
+            },
+            time,
+            settings: read_settings(&objects, chain, base, time, &mut warnings).await?,
+            segments: Some(SegmentRange {
+                chain_id: chain.chain_id.clone(),
+                parts: chain.parts.clone(),
+                first_segment: base.first_segment,
+                next_segment: base.first_segment,
+                until: times::to_wire(time.max(base_end).plus(READ_AHEAD)),
+            }),
+            restorable: Some(restorable),
+            warnings,
+        })
+    }
+}
+
+/// Fails unless this cluster's replica suits the copy.
+fn check_replica(deps: &BackupDeps, namespace: &Namespace, options: &CopyOptions) -> Result<()> {
+    let (name, here) = (&namespace.name, deps.clusters.current_name());
+    let is_active = namespace.is_active_in(&here);
+    let cause = if !namespace.lives_in(&here) || namespace.is_partial() || namespace.is_filling() {
+        format!("cluster {here} does not have all runs of namespace {name}")
+    } else if let Some(rehearsal) = &options.rehearsal {
+        if !is_active || !namespace.is_replicated() || rehearsal.in_active_cluster {
+            return Ok(());
+        }
+        let standbys = namespace
+            .clusters
+            .iter()
+            .filter(|cluster| **cluster != here);
+        format!(
+            "{here} is the active cluster of namespace {name}. Point --address at a standby ({}), \
+             or pass --in-active-cluster",
+            Vec::from_iter(standbys.map(|cluster| cluster.as_str())).join(", ")
+        )
+    } else if is_active {
+        return Ok(());
+    } else {
+        format!(
+            "{here} is a standby of namespace {name}, and may be missing recent writes. Point \
+             --address at {}, or restore from a backup",
+            namespace.active_cluster
+        )
+    };
+    Err(Error::Refused(cause))
+}
+
+/// Returns the settings that were last stored before `time`, or else the nearest intact ones.
+async fn read_settings(
+    objects: &Objects,
+    chain: &Manifest,
+    base: &Base,
+    time: Timestamp,
+    warnings: &mut Vec<String>,
+) -> Result<CopiedSettings> {
+    let stored = chain
+        .settings
+        .iter()
+        .filter(|s| base.first_segment <= s.segment);
+    let (before, after): (Vec<&SettingsReference>, Vec<&SettingsReference>) =
+        stored.partition(|s| times::from_wire(s.time) <= time);
+    let read = async |segment| {
+        let name = segment_name(&chain.chain_id, &chain.parts, segment);
+        let name = name.ok_or_else(|| Error::Damaged(format!("segment {segment} is missing")))?;
+        Ok::<_, Error>(objects.segment(&name).await?.settings.unwrap_or_default())
+    };
+    let mut damage = None;
+    for reference in before.iter().rev().chain(&after) {
+        let mut settings = match read(reference.segment).await {
+            Err(Error::Damaged(cause)) => {
+                damage.get_or_insert(cause);
+                continue;
+            }
+            settings => settings?,
+        };
+        warnings.extend(damage.map(|cause| format!("the settings are from another time: {cause}")));
+        // Runs may have used a search attribute that was added just before `time`.
+        if let Some(next) = after.first()
+            && let Ok(later) = read(next.segment).await
+        {
+            add_search_attributes(&mut settings, later);
+        }
+        return Ok(settings);
+    }
+    Err(Error::Damaged(format!(
+        "{}. It has the namespace's settings, so every run is affected; put an intact copy back, or \
+         choose another time",
+        damage.unwrap_or_else(|| "the segment with the settings is missing".to_owned())
+    )))
+}
+
+fn add_search_attributes(settings: &mut CopiedSettings, later: CopiedSettings) {
+    let aliases = &mut settings
+        .config
+        .get_or_insert_default()
+        .custom_search_attribute_aliases;
+    for (field, name) in later
+        .config
+        .unwrap_or_default()
+        .custom_search_attribute_aliases
+    {
+        if !aliases.values().any(|known| *known == name) {
+            aliases.entry(field).or_insert(name);
+        }
+    }
+}

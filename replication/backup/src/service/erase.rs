@@ -1,0 +1,177 @@
+//! Removes a workflow id from every segment of a backup.
+//!
+//! Each segment is rewritten under its name, so no manifest changes, and the backup's writer is not
+//! disturbed. An erasure that is interrupted can be repeated.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures::future::try_join_all;
+use namespaces::Namespace;
+use proto_failover::meridian::backup::v1::Erasure;
+use proto_ids::{NamespaceId, Timestamp};
+use proto_replication::meridian::replication::v1::{RecordKind, ShardRunKey};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    deps::BackupDeps,
+    error::{Error, Result},
+    record::Record,
+    scan::{Export, KeyPage},
+    storage::{Catalog, Objects, SegmentName},
+    times,
+};
+
+/// Has the time until which an erasure holds the lease of a backup, by namespace id.
+const LEASES: &str = "backup-erasures";
+/// Longer than the storage calls for one segment can take.
+const LEASE_FOR: Duration = Duration::from_secs(300);
+const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_secs(1);
+const SEARCHES_AT_ONCE: usize = 16;
+
+type Report<'a> = &'a (dyn Fn(&Erasure) + Sync);
+
+pub(super) async fn erase(
+    deps: &BackupDeps,
+    uri: &str,
+    workflow_id: &str,
+    report: Report<'_>,
+) -> Result<Erasure> {
+    let objects = Objects::open(deps, uri)?;
+    let mut catalog = Catalog::read(&objects).await?;
+    let chain = catalog.chains.last();
+    let chain = chain.ok_or_else(|| Error::Refused(format!("there is no backup at {uri}")))?;
+    let namespace_id = NamespaceId::new(&chain.namespace_id);
+    let original = deps.registry.resolve_id(&namespace_id).await?;
+    let original = original.filter(|n| n.backup().is_some_and(|backup| is_same(&backup.uri, uri)));
+    if let Some(original) = &original {
+        catalog = caught_up(deps, &objects, original).await?;
+    }
+    let mut erasure = Erasure::default();
+    let segments = search(&objects, &catalog, workflow_id, &mut erasure, report).await?;
+    if let Some(original) = original.filter(|namespace| !namespace.is_deleted()) {
+        check_deleted(deps, &original, workflow_id, &erasure.run_ids).await?;
+    }
+
+    // Two erasures that rewrote one segment concurrently would each put the other's workflow back.
+    let mut lease = Record::<prost_types::Timestamp>::load(deps, LEASES, &namespace_id).await?;
+    let until = times::from_wire(Some(lease.value));
+    if deps.now() < until {
+        return Err(Error::Refused(format!(
+            "another erasure is rewriting this backup; retry when it has finished, or after {}",
+            times::text(until)
+        )));
+    }
+    let rewrite = async {
+        for name in &segments {
+            lease.value = proto_messages::time::to_proto(deps.now().plus(LEASE_FOR));
+            lease.save().await?;
+            remove_from(&objects, name, workflow_id).await?;
+            erasure.segments_rewritten += 1;
+            report(&erasure);
+        }
+        Ok::<_, Error>(())
+    };
+    rewrite.await.and(lease.delete().await)?;
+    erasure.is_complete = true;
+    Ok(erasure)
+}
+
+fn is_same(uri: &str, other: &str) -> bool {
+    uri.trim_end_matches('/') == other.trim_end_matches('/')
+}
+
+/// Waits until the backup has every change up to now. Until then, a segment with the workflow may
+/// still be in flight.
+async fn caught_up(deps: &BackupDeps, objects: &Objects, original: &Namespace) -> Result<Catalog> {
+    let target = deps
+        .now()
+        .min(original.deletion.map_or(Timestamp::MAX, |d| d.since));
+    let target = Timestamp::from_millis(target.millis());
+    let began = Instant::now();
+    while began.elapsed() < CATCH_UP_WITHIN {
+        let catalog = Catalog::read(objects).await?;
+        if catalog
+            .restorable()
+            .is_some_and(|range| target <= range.latest)
+        {
+            return Ok(catalog);
+        }
+        sleep(POLL_EVERY).await;
+    }
+    Err(Error::Unavailable(format!(
+        "the backup of namespace {} is behind, and may yet store the workflow; see `meridian status`",
+        original.name
+    )))
+}
+
+/// Returns the segments that have the workflow, and notes its runs.
+async fn search(
+    objects: &Objects,
+    catalog: &Catalog,
+    workflow_id: &str,
+    erasure: &mut Erasure,
+    report: Report<'_>,
+) -> Result<Vec<SegmentName>> {
+    let mut found = Vec::new();
+    let mut run_ids = BTreeSet::new();
+    for chain_id in catalog.manifests.keys() {
+        let names = Vec::from_iter(objects.list_segments(chain_id).await?);
+        for names in names.chunks(SEARCHES_AT_ONCE) {
+            let keys = try_join_all(names.iter().map(|name| objects.keys(name))).await?;
+            for (name, mut runs) in names.iter().zip(keys) {
+                runs.retain(|run| run.workflow_id == workflow_id);
+                if !runs.is_empty() {
+                    found.push(name.clone());
+                    run_ids.extend(runs.into_iter().map(|run| run.run_id));
+                }
+            }
+            erasure.segments_searched += names.len() as i64;
+            report(erasure);
+        }
+    }
+    erasure.run_ids = run_ids.into_iter().collect();
+    Ok(found)
+}
+
+/// A run that still exists would return with its next change, or with the next base.
+async fn check_deleted(
+    deps: &BackupDeps,
+    original: &Namespace,
+    workflow_id: &str,
+    run_ids: &[String],
+) -> Result<()> {
+    let keys = run_ids.iter().map(|run_id| ShardRunKey {
+        namespace_id: original.id.to_string(),
+        workflow_id: workflow_id.to_owned(),
+        run_id: run_id.clone(),
+    });
+    let shard = deps.shards.shard_of(original.id.as_str(), workflow_id);
+    let mut export = Export::in_background(KeyPage::from([(shard.get(), keys.collect())]), false);
+    while !export.is_done() {
+        for (_, runs) in export.next_wave(deps).await {
+            let mut records = runs?.into_iter().filter_map(|run| run.record);
+            if let Some(record) = records.find(|record| record.kind() != RecordKind::Removed) {
+                return Err(Error::Refused(format!(
+                    "run {} of that workflow still exists in namespace {}, and would be backed up \
+                     again. Delete it with `temporal workflow delete`, and repeat the command once \
+                     it is gone",
+                    record.run_id, original.name
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn remove_from(objects: &Objects, name: &SegmentName, workflow_id: &str) -> Result<()> {
+    let mut segment = objects.segment(name).await.map_err(|error| match error {
+        Error::Damaged(cause) => Error::Damaged(format!(
+            "{cause}, so it cannot be rewritten. Put an intact copy back, or delete it and {}",
+            name.keys()
+        )),
+        error => error,
+    })?;
+    (segment.records).retain(|record| record.workflow_id != workflow_id);
+    objects.put_segment(name, &segment).await
+}

@@ -1,0 +1,145 @@
+//! A simulated bucket with the JSON API of Google Cloud Storage. It is slow at times, and some calls
+//! fail, before or after they take effect.
+
+use std::{collections::BTreeMap, convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use cluster_rpc::serve::{Listener, ServeOptions};
+use cluster_runtime::{Random, Tasks};
+use http::{Method, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Full};
+use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+use tonic::service::Routes;
+
+use crate::Simulation;
+
+const LATENCY_MAX: Duration = Duration::from_millis(300);
+/// The share of the calls that fail without an effect. As many fail after it.
+const FAILURE_RATE: f64 = 0.01;
+
+/// One bucket, which has any name and accepts any token.
+pub struct Bucket {
+    address: SocketAddr,
+    objects: Objects,
+    _server: Tasks,
+}
+
+#[derive(Clone, Default)]
+struct Objects(Arc<Mutex<BTreeMap<String, Bytes>>>);
+
+impl Simulation {
+    /// Starts an empty bucket.
+    pub async fn bucket(&self) -> std::io::Result<Bucket> {
+        let address = ([127, 0, 0, 1], self.free_port()).into();
+        let options = ServeOptions {
+            speaks_http1: true,
+            ..ServeOptions::internal()
+        };
+        let network = self.0.hub.host("bucket").network();
+        let listener = Listener::bind(&network, address, None, options).await?;
+        let (objects, tasks) = (Objects::default(), Tasks::new("bucket"));
+        let (served, random) = (objects.clone(), Random::seeded(self.random().number()));
+        let service =
+            tower::service_fn(move |request| serve(served.clone(), random.clone(), request));
+        let router = Routes::default()
+            .into_axum_router()
+            .fallback_service(service);
+        listener.serve(&tasks, "bucket", router.into());
+        Ok(Bucket {
+            address,
+            objects,
+            _server: tasks,
+        })
+    }
+}
+
+impl Bucket {
+    /// The URL of its API.
+    pub fn endpoint(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
+    /// Returns a credentials file whose tokens come from this bucket.
+    pub fn credentials(&self) -> Value {
+        let token_url = format!("{}/token", self.endpoint());
+        json!({
+            "type": "external_account",
+            "audience": "drill",
+            "subject_token_type": "drill",
+            "token_url": token_url,
+            "credential_source": { "url": token_url },
+        })
+    }
+
+    /// Copies all objects whose keys have one prefix to another prefix, in an instant.
+    pub fn copy(&self, from: &str, to: &str) {
+        let mut objects = self.objects.0.lock();
+        let copies = objects.iter().filter_map(|(key, data)| {
+            Some((format!("{to}{}", key.strip_prefix(from)?), data.clone()))
+        });
+        let copies = Vec::from_iter(copies);
+        objects.extend(copies);
+    }
+}
+
+async fn serve<B: BodyExt<Data = Bytes>>(
+    objects: Objects,
+    random: Random,
+    request: Request<B>,
+) -> Result<Response<Full<Bytes>>, Infallible> {
+    let (head, body) = request.into_parts();
+    let body = body.collect().await.ok().map(|body| body.to_bytes());
+    tokio::time::sleep(LATENCY_MAX.mul_f64(random.part().powi(4))).await;
+    let fails = || random.part() < FAILURE_RATE;
+    let result = match body.filter(|_| !fails()) {
+        Some(body) => Some(objects.call(&head.method, &head.uri, body)).filter(|_| !fails()),
+        None => None,
+    };
+    let (status, body) = match result {
+        Some(Some(body)) => (StatusCode::OK, body),
+        Some(None) => (StatusCode::NOT_FOUND, Bytes::new()),
+        None => (StatusCode::SERVICE_UNAVAILABLE, Bytes::new()),
+    };
+    let mut response = Response::new(Full::new(body));
+    *response.status_mut() = status;
+    Ok(response)
+}
+
+impl Objects {
+    /// Returns the response's body, or `None` if the object or the route does not exist.
+    fn call(&self, method: &Method, uri: &Uri, body: Bytes) -> Option<Bytes> {
+        if uri.path() == "/token" {
+            return Some(
+                json!({ "access_token": "drill", "expires_in": 3_600 })
+                    .to_string()
+                    .into(),
+            );
+        }
+        let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let parameter = |name: &str| {
+            let mut pairs = uri.query()?.split('&');
+            pairs
+                .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+                .map(decode)
+        };
+        let key = uri.path().split_once("/o/").map(|(_, key)| decode(key));
+        let mut objects = self.0.lock();
+        match (method, key) {
+            (&Method::POST, None) => {
+                objects.insert(parameter("name")?, body);
+                Some(Bytes::new())
+            }
+            (&Method::GET, Some(key)) => objects.get(&key).cloned(),
+            (&Method::DELETE, Some(key)) => objects.remove(&key).map(|_| Bytes::new()),
+            (&Method::GET, None) => {
+                let prefix = parameter("prefix")?;
+                let keys = objects.keys().filter(|key| key.starts_with(&prefix));
+                let items = Vec::from_iter(keys.map(|key| json!({ "name": key })));
+                Some(json!({ "items": items }).to_string().into())
+            }
+            _ => None,
+        }
+    }
+}
