@@ -1,6 +1,6 @@
-"""Tests archival on real processes, with the binaries in MERIDIAN_BIN and TEMPORAL_SERVER.
+"""Tests archival, backups and rehearsals on real processes, with the binaries in MERIDIAN_BIN and TEMPORAL_SERVER.
 
-Needs minio, openssl, libfaketime, the `temporal` CLI, botocore, gcp-storage-emulator and scenarios/python/requirements.txt.
+Needs PostgreSQL, minio, openssl, libfaketime, the `temporal` CLI, botocore, gcp-storage-emulator and scenarios/python/requirements.txt.
 """
 
 import argparse
@@ -12,7 +12,7 @@ from pathlib import Path
 from scenarios.archival.tests.rig import Rig
 from scenarios.python.program import run_and_exit
 
-TESTS = ["reads", "temporal", "kills", "failover", "memory"]
+TESTS = ["reads", "temporal", "kills", "failover", "memory", "restore", "backup_damage", "rehearsal"]
 
 
 def main() -> int:

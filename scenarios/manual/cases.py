@@ -11,6 +11,7 @@ import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
 
@@ -370,6 +371,31 @@ def overload(page: Page, pair: GeneratedPair) -> None:
     west.wait_until_completed("order-1")
 
 
+def wrong_deletion(page: Page, pair: GeneratedPair) -> None:
+    west, east = pair.west, pair.east
+    backup = f"file://{pair.folder}/backup"
+    pair.up(config="archival: { history: { state: enabled, provider: { filestore: {} } } }\n")
+    west.cli("namespace", "backup", "enable", "--to", backup)
+    preview = ("namespace", "restore", "--from", backup, "--dry-run")
+    wait_for("the backup has a base", lambda: west.command(*preview).returncode == 0)
+    west.start_order("open")
+    moment = datetime.now(UTC).isoformat()
+    west.call("default/workflows/open/terminate", {})
+
+    page.run("1. Find the time")
+    page.set_variable("BACKUP", backup)
+    page.set_variable("AT", moment)
+    wait_for("the backup reaches the time", lambda: west.command(*preview, "--at", moment).returncode == 0)
+    require("1  open runs" in page.run("2. Preview"), "the preview does not count the order")
+    page.run("3. Restore")
+    page.run("4. Resume")
+    status = west.call("restored/workflows/open")["workflowExecutionInfo"]["status"]
+    require(status == "WORKFLOW_EXECUTION_STATUS_RUNNING", f"the restored order is {status}")
+    page.run("5. Protect the new namespace")
+    wait_for("east has the restored namespace", lambda: east.has_namespace("restored"))
+    wait_for("east has the restored order", lambda: west.command("verify", "--namespace", "restored").returncode == 0)
+
+
 # These pages start their own servers, on the default ports.
 STANDALONE: dict[str, Callable[[Page, Site, Site], None]] = {
     "docs/tutorial.md": tutorial,
@@ -384,4 +410,5 @@ RUNBOOKS: dict[str, Callable[[Page, GeneratedPair], None]] = {
     "docs/runbooks/overload.md": overload,
     "docs/runbooks/standby-down.md": standby_down,
     "docs/runbooks/after-automatic-failover.md": after_automatic_failover,
+    "docs/runbooks/wrong-deletion.md": wrong_deletion,
 }

@@ -84,6 +84,9 @@ class Page:
             self._execute(self.remaining.pop(0))
         return self._log.read_bytes()[start:].decode(errors="replace")
 
+    def set_variable(self, name: str, value: str) -> None:
+        self._send(f"{name}={shlex.quote(value)}")
+
     def run_all(self) -> None:
         while self.remaining:
             self.run(self.remaining[0].section)

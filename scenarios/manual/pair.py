@@ -131,8 +131,11 @@ class GeneratedPair:
         self._started: list[subprocess.Popen[bytes]] = []
         self._servers: dict[str, subprocess.Popen[bytes]] = {}
 
-    def up(self, settings: Mapping[str, object] | None = None, *, automatic: bool = False) -> None:
-        """Generates and starts the pair, and waits until the namespace `default` is protected."""
+    def up(self, settings: Mapping[str, object] | None = None, *, automatic: bool = False, config: str = "") -> None:
+        """Generates and starts the pair, and waits until the namespace `default` is protected.
+
+        `config` is appended to each site's meridian.yaml.
+        """
         sites = [f"--site={cluster.name}={cluster.ip}" for cluster in (self.west, self.east)]
         self.run("meridian", "pair", "init", "--shards=4", *sites, *([f"--witness={self._witness}"] if automatic else []))
         tls = ssl.create_default_context(cafile=self.directory / "operator/ca.pem")
@@ -143,6 +146,8 @@ class GeneratedPair:
             self._start([str(script)], "servers.log")
         for cluster in (self.west, self.east):
             cluster.tls = tls
+            with (self.directory / cluster.name / "meridian.yaml").open("a") as file:
+                file.write(config)
             self._install(cluster, settings or {})
             self._serve(cluster)
         self.run("meridian", "pair", "apply")

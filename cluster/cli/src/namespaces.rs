@@ -90,7 +90,8 @@ pub enum NamespaceCommand {
     ///
     /// Use this after a wrong deletion or termination. The new namespace is local and paused: it
     /// fires no timer and dispatches no task until `meridian namespace resume`. The server does the
-    /// work, so repeat the command to follow or retry a restore. No namespace is ever overwritten.
+    /// work. To follow or retry a restore, repeat the command with the same absolute time, or without
+    /// --at. No namespace is ever overwritten.
     #[command(after_help = crate::help::RESTORE)]
     Restore(restore::RestoreArgs),
     /// Let a restored namespace fire its timers and dispatch its tasks.

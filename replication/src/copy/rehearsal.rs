@@ -1,8 +1,8 @@
 //! Makes a worker replay a copied run, and reads the result.
 //!
 //! The run gets a real workflow task, because the Go SDK does not check for non-determinism when it
-//! replays for a query. The task has no new events, so the workflow's code makes no progress and
-//! starts no local activity.
+//! replays for a query. The task has no new events, so compatible code makes no progress and starts
+//! no local activity.
 
 use cluster_core::{EventBatch, MutableState, component::workflow_task::RequestWorkflowTask};
 use cluster_shard::{ReadError, Shard, Txn};

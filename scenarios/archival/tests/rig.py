@@ -86,17 +86,17 @@ class Rig:
             "namespaceDefaults": {"archival": {"history": defaults, "visibility": defaults}},
         })
 
-    def cluster(self, name, state="enabled"):
+    def cluster(self, name, state="enabled", datastore=None):
         """Configures a cluster with the object stores that were started."""
-        cluster = Cluster(name, self.binary, self.folder, self.port + 100 * len(self.clusters))
+        cluster = Cluster(name, self.binary, self.folder, self.port + 100 * len(self.clusters), datastore=datastore)
         self.clusters.append(cluster)
         self.stack.callback(cluster.kill)
         cluster.serve_metrics()
         self.configure(cluster, state)
         return cluster
 
-    async def start_meridian(self, name="west", state="enabled"):
-        cluster = self.cluster(name, state)
+    async def start_meridian(self, name="west", state="enabled", datastore=None):
+        cluster = self.cluster(name, state, datastore)
         await cluster.schema("setup")
         await cluster.start()
         return cluster

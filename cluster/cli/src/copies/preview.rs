@@ -91,6 +91,12 @@ fn describe(preview: &Preview) -> Vec<String> {
         ),
         row("runs that have started since", preview.later_runs),
     ]);
+    if preview.latest_time.is_some() {
+        lines.push(
+            "The counts of later work end at the backup's latest time, or at the next failover."
+                .to_owned(),
+        );
+    }
     lines.extend(caveat_lines(
         &preview.warnings,
         preview.incomplete_runs,

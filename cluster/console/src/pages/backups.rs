@@ -63,3 +63,24 @@ fn copy_cells(copy: &CopyStatus) -> [Markup; 4] {
         widgets::time(copy.time.as_ref()),
     ]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_is_not_current_shows_its_cause_as_text() {
+        let mut status = GetStatusResponse::default();
+        assert_eq!(cards(&status).into_string(), "");
+        status.backups.push(BackupStatus {
+            uri: "s3://<b>".into(),
+            latest_time: Some(prost_types::Timestamp::default()),
+            error: "the bucket is full".into(),
+            ..BackupStatus::default()
+        });
+        let page = cards(&status).into_string();
+        for text in ["Behind", "bucket is full", "s3://&lt;b&gt;"] {
+            assert!(page.contains(text), "{page}");
+        }
+    }
+}

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::try_join_all;
 use namespaces::Namespace;
-use proto_failover::meridian::backup::v1::Erasure;
+use proto_failover::meridian::backup::v1::{Erasure, Manifest};
 use proto_ids::{NamespaceId, Timestamp};
 use proto_replication::meridian::replication::v1::{RecordKind, ShardRunKey};
 use tokio::time::{Instant, sleep};
@@ -25,6 +25,8 @@ use crate::{
 const LEASES: &str = "backup-erasures";
 /// Longer than the storage calls for one segment can take.
 const LEASE_FOR: Duration = Duration::from_secs(300);
+/// A backup whose latest time is this old is taken to have no writer.
+const STOPPED_AFTER: Duration = Duration::from_secs(600);
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
 const POLL_EVERY: Duration = Duration::from_secs(1);
 const SEARCHES_AT_ONCE: usize = 16;
@@ -41,6 +43,7 @@ pub(super) async fn erase(
     let mut catalog = Catalog::read(&objects).await?;
     let chain = catalog.chains.last();
     let chain = chain.ok_or_else(|| Error::Refused(format!("there is no backup at {uri}")))?;
+    check_cluster(deps, chain)?;
     let namespace_id = NamespaceId::new(&chain.namespace_id);
     let original = deps.registry.resolve_id(&namespace_id).await?;
     let original = original.filter(|n| n.backup().is_some_and(|backup| is_same(&backup.uri, uri)));
@@ -75,6 +78,22 @@ pub(super) async fn erase(
     rewrite.await.and(lease.delete().await)?;
     erasure.is_complete = true;
     Ok(erasure)
+}
+
+/// The lease is in one cluster's store, and only the writer's cluster knows for sure which runs exist.
+fn check_cluster(deps: &BackupDeps, chain: &Manifest) -> Result<()> {
+    let latest = times::from_wire(chain.complete_time).max(times::from_wire(chain.start_time));
+    if chain.cluster == deps.clusters.current_name().as_str()
+        || STOPPED_AFTER <= deps.now().since(latest)
+    {
+        return Ok(());
+    }
+    Err(Error::Refused(format!(
+        "cluster {} writes this backup, so point --address at it. Another cluster can erase only \
+         from a backup that has stopped for {} minutes",
+        chain.cluster,
+        STOPPED_AFTER.as_secs() / 60
+    )))
 }
 
 fn is_same(uri: &str, other: &str) -> bool {
