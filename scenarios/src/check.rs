@@ -236,12 +236,13 @@ pub(crate) fn is_open(events: &[HistoryEvent]) -> bool {
 /// Whether a conflict terminated the run before it had completed a workflow task. An unconfirmed start
 /// in a synchronous namespace leaves such a run.
 fn lost_before_it_ran(events: &[HistoryEvent]) -> bool {
-    let is_conflict = |event: &HistoryEvent| {
-        matches!(&event.attributes, Some(Attributes::WorkflowExecutionTerminatedEventAttributes(a))
-            if a.reason == CONFLICT_REASON)
-    };
     let is_task = |event: &HistoryEvent| event.event_type() == EventType::WorkflowTaskCompleted;
-    events.last().is_some_and(is_conflict) && !events.iter().any(is_task)
+    events.last().is_some_and(is_conflict_termination) && !events.iter().any(is_task)
+}
+
+fn is_conflict_termination(event: &HistoryEvent) -> bool {
+    matches!(&event.attributes, Some(Attributes::WorkflowExecutionTerminatedEventAttributes(a))
+        if a.reason == CONFLICT_REASON)
 }
 
 /// The activity id of each scheduled event, for matching completions.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use futures::future::join_all;
 use proto_failover::meridian::backup::v1::ScanPosition;
-use proto_ids::{NamespaceId, RunKey, ShardId};
+use proto_ids::{NamespaceId, RunKey, ShardId, Timestamp};
 use proto_replication::meridian::replication::v1::{
     ExportRunsRequest, ExportedRun, RunToExport, ShardRunKey,
 };
@@ -12,6 +12,7 @@ use proto_replication::meridian::replication::v1::{
 use crate::{
     deps::BackupDeps,
     error::{Error, Result, in_time},
+    times,
 };
 
 /// The runs in a page, unless the caller needs fewer.
@@ -72,7 +73,7 @@ pub(crate) struct Export {
 
 impl Export {
     /// Exports whole histories, at a rate that the hosts' clients do not notice.
-    pub fn in_background(page: KeyPage, open_only: bool) -> Self {
+    pub fn in_background(page: KeyPage, omit_closed_by: Option<Timestamp>) -> Self {
         let whole = |key| RunToExport {
             key: Some(key),
             known: None,
@@ -80,7 +81,7 @@ impl Export {
         Self::from_iter(page.into_iter().map(|(shard_id, keys)| ExportRunsRequest {
             shard_id,
             runs: keys.into_iter().map(whole).collect(),
-            open_only,
+            omit_closed_by: omit_closed_by.and_then(times::to_wire),
             is_background: true,
         }))
     }

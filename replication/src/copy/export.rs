@@ -3,8 +3,8 @@
 use cluster_core::{BranchToken, MutableState};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::future::try_join_all;
-use proto_ids::{EventId, RunKey};
-use proto_messages::time::duration_to_proto;
+use proto_ids::{EventId, RunKey, Timestamp};
+use proto_messages::time::{self, duration_to_proto};
 use proto_replication::meridian::replication::v1::{
     ExportRunsRequest, ExportRunsResponse, ExportedRun, HistoryEnd, RecordKind, RunRecord,
     RunState, RunToExport,
@@ -46,6 +46,7 @@ pub(crate) async fn export(
     shard: &Shard,
     request: ExportRunsRequest,
 ) -> Result<ExportRunsResponse, Status> {
+    let omit_closed_by = request.omit_closed_by.as_ref().map(time::from_proto);
     let mut runs = Vec::new();
     let mut bytes = 0;
     while runs.len() < request.runs.len() && bytes < RESPONSE_BYTES {
@@ -55,7 +56,7 @@ pub(crate) async fn export(
             count = shard.background_turn(READ_COST, count).await;
         }
         let wanted = &left[..count];
-        let finds = wanted.iter().map(|run| find(shard, run, request.open_only));
+        let finds = wanted.iter().map(|run| find(shard, run, omit_closed_by));
         let mut reads = Vec::new();
         for (run, found) in wanted.iter().zip(try_join_all(finds).await?) {
             // Histories can be large, so the size is checked before they are read.
@@ -76,9 +77,13 @@ fn key_of(run: &RunToExport) -> RunKey {
     run_key(run.key.clone().unwrap_or_default())
 }
 
-async fn find(shard: &Shard, run: &RunToExport, open_only: bool) -> Result<Found, Status> {
+async fn find(
+    shard: &Shard,
+    run: &RunToExport,
+    omit_closed_by: Option<Timestamp>,
+) -> Result<Found, Status> {
     let key = key_of(run);
-    let read = |state: &MutableState| snapshot(state, open_only);
+    let read = |state: &MutableState| snapshot(state, omit_closed_by);
     let mut found = shard.glance(&key, read).await;
     // The start of a workflow task is written behind, and is lost if this host dies.
     if matches!(&found, Ok(Found::Run(snapshot)) if snapshot.has_started_task) {
@@ -87,9 +92,15 @@ async fn find(shard: &Shard, run: &RunToExport, open_only: bool) -> Result<Found
     found.or_else(|error| absence(error).map(Found::Absent))
 }
 
-fn snapshot(run: &MutableState, open_only: bool) -> Found {
+fn snapshot(run: &MutableState, omit_closed_by: Option<Timestamp>) -> Found {
+    let info = &run.execution_info;
+    // The run has lost its workflow id. An earlier record may have it open, beside the winner.
+    if info.ended_by_conflict || (info.zombie && run.is_running()) {
+        return Found::Absent(RecordKind::Removed);
+    }
+    let had_closed = |time| !run.is_running() && run.wall_time(info.close_time) <= time;
     // A batch job may be the very mistake that a restore undoes.
-    if run.is_displaced() || run.batch.is_some() || (open_only && !run.is_running()) {
+    if run.batch.is_some() || omit_closed_by.is_some_and(had_closed) {
         return Found::Omitted;
     }
     let state = wire::non_history_to_wire(run).map(|state| RunState {

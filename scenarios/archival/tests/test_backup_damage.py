@@ -67,6 +67,12 @@ async def reports_damage(cluster, uri, segment):
     report = json.loads(result.stdout)
     assert result.returncode == 3 and [run["workflow_id"] for run in report["incomplete"]] == ["late"], result
     assert report["open_runs"] == len(ORDERS), report
+    # Retention deletes segments while an erasure searches them.
+    keys = [path.with_suffix(".keys") for path in late]
+    late |= {path: path.read_bytes() for path in keys}
+    for path in keys:
+        path.write_bytes(b"")
+    assert (await cluster.cli(f"namespace backup erase --from {uri} --workflow-id unknown"))["run_ids"] == []
     for path, data in late.items():
         path.write_bytes(data)
 

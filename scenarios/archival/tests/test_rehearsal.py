@@ -23,6 +23,14 @@ class ChangedOrder:
         await workflow.sleep(3600)
 
 
+@workflow.defn
+class Loop:
+    @workflow.run
+    async def run(self):
+        await workflow.sleep(1.5)
+        workflow.continue_as_new()
+
+
 async def run(rig):
     uri = f"file://{rig.folder}/backups"
     west, east = await rig.start_meridian("west"), await rig.start_meridian("east")
@@ -68,6 +76,14 @@ async def run(rig):
         return not await copies(east)
 
     await until("the server removes the abandoned copy", is_removed)
+
+    # Each of these runs closes while it is being copied.
+    async with orders.worker(client, [Loop, Order, Shipment]):
+        for n in range(5):
+            await client.start_workflow(Loop.run, id=f"loop-{n}", task_queue=orders.QUEUE)
+        await asyncio.sleep(2)
+        report = json.loads((await east.run_cli("drill rehearse -n orders --wait 1s")).stdout)
+    assert sum(g["no_worker"] + g["skipped"] for g in report["groups"] if g["workflow_type"] == "Loop") == 5, report
 
 
 async def copies(cluster):

@@ -11,7 +11,7 @@ use proto_messages::{
     time,
 };
 
-use super::{Case, Checker, Histories, Judgement, RunKey, run_name};
+use super::{Case, Checker, Histories, Judgement, RunKey, is_conflict_termination, run_name};
 use crate::oracle::{Call, Op};
 
 /// A copy of the namespace that was restored from its backup.
@@ -31,13 +31,15 @@ pub(crate) struct Restore {
 pub(crate) enum RestoreTime {
     /// The workload was running.
     During(Timestamp),
+    /// The same, but a failover may have replaced events that were never acknowledged.
+    AmongFailovers(Timestamp),
     /// After the surviving histories were read.
     End(Timestamp),
 }
 
 impl RestoreTime {
     pub fn get(self) -> Timestamp {
-        let (Self::During(time) | Self::End(time)) = self;
+        let (Self::During(time) | Self::AmongFailovers(time) | Self::End(time)) = self;
         time
     }
 }
@@ -125,8 +127,13 @@ impl Comparison<'_> {
         {
             return (!copy.is_empty()).then(|| "exists before its reset".to_owned());
         }
+        if original.last().is_some_and(is_conflict_termination) {
+            let is_kept = matches!(self.restore.time, RestoreTime::End(_)) && !copy.is_empty();
+            return is_kept.then(|| "exists although it has lost its workflow id".to_owned());
+        }
+        let is_comparable = !matches!(self.restore.time, RestoreTime::AmongFailovers(_));
         // A restore adds events of its own, with later times, to write out buffered signals.
-        for (copied, event) in copy.iter().zip(original) {
+        for (copied, event) in copy.iter().zip(original).filter(|_| is_comparable) {
             match (is_early(&copied), is_same(copied, event)) {
                 (true, true) => {}
                 (false, false) => break,

@@ -14,7 +14,7 @@ use scenarios_load::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::Course;
+use super::{Course, inspect::loses_data};
 use crate::{
     check::{self, Case, Restore, RestoreTime},
     definition::{Action, Drill, Loss},
@@ -37,8 +37,8 @@ impl Course<'_> {
         }
     }
 
-    /// Restores the present. If the histories of the past are still known, it also restores the
-    /// latest times of two snapshots, and an earlier time of the second one.
+    /// Restores the present, and a time of the workload unless the drill may lose writes. If the
+    /// histories of the past are still known, it also restores the latest times of two snapshots.
     async fn restore_all(&self, case: &Case) -> anyhow::Result<Vec<Restore>> {
         let side = self.sides.last().context("the drill has no cluster")?;
         let clock = self.timeline.clock();
@@ -46,21 +46,29 @@ impl Course<'_> {
         let end = RestoreTime::End(at(clock.now_ms() + case.clocks_differ_ms));
         let mut restores = vec![restore(side, case, "final", BACKUP_URI, Some(end)).await?];
         let snapshots = &self.backup_snapshots;
-        let Some(last) = snapshots.last().filter(|_| has_one_past(self.drill)) else {
+        let Some(last) = snapshots.last().filter(|_| keeps_writes(self.drill)) else {
             return Ok(restores);
         };
-        let any = &snapshots[self.chance.number() as usize % snapshots.len()];
-        restores.push(restore(side, case, "any-step", any, None).await?);
         let latest = restore(side, case, "last-step", last, None).await?;
         let span = latest.time.get().since(at(self.faults.load_from_ms));
         let back = span.min(BACKUP_RETENTION / 2).mul_f64(self.chance.part());
-        let earlier = RestoreTime::During(latest.time.get().minus(back));
-        restores.extend([
-            latest,
-            restore(side, case, "earlier", last, Some(earlier)).await?,
-        ]);
+        let earlier = latest.time.get().minus(back);
+        let earlier = if has_one_past(self.drill) {
+            let any = &snapshots[self.chance.number() as usize % snapshots.len()];
+            restores.extend([latest, restore(side, case, "any-step", any, None).await?]);
+            RestoreTime::During(earlier)
+        } else {
+            RestoreTime::AmongFailovers(earlier)
+        };
+        restores.push(restore(side, case, "earlier", last, Some(earlier)).await?);
         Ok(restores)
     }
+}
+
+/// Whether the active cluster always had every acknowledged write.
+fn keeps_writes(drill: &Drill) -> bool {
+    let mut steps = drill.steps.iter();
+    drill.limits.loss == Loss::None && steps.all(|step| loses_data(&step.action).is_none())
 }
 
 /// Whether no step can replace events, so that the final histories show what every earlier time had.
@@ -80,9 +88,7 @@ fn has_one_past(drill: &Drill) -> bool {
                 | Action::ExpectActive { .. }
         )
     };
-    drill.limits.loss == Loss::None
-        && !drill.world.witness
-        && drill.steps.iter().all(|step| keeps_events(&step.action))
+    !drill.world.witness && drill.steps.iter().all(|step| keeps_events(&step.action))
 }
 
 /// Restores a time, or else the latest one, into the namespace `name`.

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use namespaces::{Backup, Namespace};
 use proto_failover::meridian::backup::v1::{
-    Base, Manifest, Part, ScanPosition, Segment, SettingsReference,
+    Base, Failover, Manifest, Part, ScanPosition, Segment, SettingsReference,
 };
 use proto_ids::{
     NamespaceId, Timestamp,
@@ -239,7 +239,7 @@ impl Writer {
         ExportRunsRequest {
             shard_id: index as i32 + 1,
             runs: runs.collect(),
-            open_only: false,
+            omit_closed_by: None,
             is_background: false,
         }
     }
@@ -275,7 +275,7 @@ impl Writer {
                 }
                 break;
             }
-            let mut export = Export::in_background(page, false);
+            let mut export = Export::in_background(page, None);
             while !export.is_done() {
                 for (_, runs) in export.next_wave(&self.deps).await {
                     let Ok(runs) = runs.map_err(|error| round.error = Some(error)) else {
@@ -370,6 +370,13 @@ fn new_chain(deps: &BackupDeps, namespace: &Namespace) -> Result<Manifest> {
         return Err(Error::Refused(text.to_owned()));
     }
     let now = deps.now();
+    let failovers = namespace
+        .failover_history
+        .iter()
+        .map(|(time, version)| Failover {
+            version: version.get(),
+            time: times::to_wire(*time),
+        });
     Ok(Manifest {
         namespace_id: namespace.id.to_string(),
         namespace: namespace.name.to_string(),
@@ -378,6 +385,7 @@ fn new_chain(deps: &BackupDeps, namespace: &Namespace) -> Result<Manifest> {
         chain_id: format!("{}-{}", now.millis(), random_id(deps)),
         start_time: times::to_wire(now),
         positions: vec![Default::default(); deps.shards.shard_count() as usize],
+        failovers: failovers.collect(),
         ..Manifest::default()
     })
 }

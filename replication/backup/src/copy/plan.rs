@@ -105,9 +105,13 @@ impl Plan {
         })?;
         let time = time.unwrap_or(restorable.latest);
         let (chain, base) = catalog.select(time).ok_or_else(|| {
+            let advice = if time < restorable.earliest {
+                "That is before its first base, or older than its retention"
+            } else {
+                "A running backup reaches a time within about 30 s"
+            };
             Error::Refused(format!(
-                "the backup can restore the times from {} to {}, but not {}. A running backup \
-                 reaches a time within about 30 s",
+                "the backup can restore the times from {} to {}, but not {}. {advice}",
                 times::text(restorable.earliest),
                 times::text(restorable.latest),
                 times::text(time)
@@ -117,7 +121,7 @@ impl Plan {
         if time < base_end {
             warnings.push(format!(
                 "the backup was interrupted around that time, so the runs that were deleted between \
-                 then and {} are missing",
+                 then and {} are missing, as are any writes that a forced failover had left behind",
                 times::text(base_end)
             ));
         }

@@ -62,8 +62,9 @@ struct NamespaceReader {
     /// The position after the runs of `export`.
     page_end: ScanPosition,
     export: Export,
-    /// A rehearsal needs no run that is closed now.
-    open_only: bool,
+    /// A rehearsal needs only the runs that were open at its time. One that has closed since may
+    /// have no successor in the copy, so it must be replayed.
+    omit_closed_by: Option<Timestamp>,
     page_runs: usize,
 }
 
@@ -88,7 +89,7 @@ impl Reader {
                 position: progress.scan.clone().unwrap_or_default(),
                 page_end: progress.scan.clone().unwrap_or_default(),
                 export: Export::default(),
-                open_only: options.rehearsal.is_some(),
+                omit_closed_by: options.rehearsal.map(|_| time),
                 page_runs: Pace::of(progress).page_runs(),
             }),
         };
@@ -221,7 +222,7 @@ impl NamespaceReader {
             }
             keys.values_mut()
                 .for_each(|keys| keys.retain(|key| is_sampled(&key.run_id)));
-            self.export = Export::in_background(keys, self.open_only);
+            self.export = Export::in_background(keys, self.omit_closed_by);
         }
         let mut page = Page::default();
         for (_, runs) in self.export.next_wave(deps).await {
@@ -255,7 +256,7 @@ fn page_of(segment: Segment, time: Timestamp) -> Page {
             RecordKind::Removed => {}
             _ if !has_earlier_changes => {}
             RecordKind::RemovedUnread => {
-                let cause = "it was deleted before the backup had read its last changes";
+                let cause = "it was deleted, or lost its workflow ID in a conflict, before the backup had read its last changes";
                 page.incomplete.push(incomplete(&record, cause));
             }
             RecordKind::Unreadable | RecordKind::Unspecified => {

@@ -137,7 +137,8 @@ async fn search(
     for chain_id in catalog.manifests.keys() {
         let names = Vec::from_iter(objects.list_segments(chain_id).await?);
         for names in names.chunks(SEARCHES_AT_ONCE) {
-            let keys = try_join_all(names.iter().map(|name| objects.keys(name))).await?;
+            let keys =
+                try_join_all(names.iter().map(|name| objects.keys_unless_deleted(name))).await?;
             for (name, mut runs) in names.iter().zip(keys) {
                 runs.retain(|run| run.workflow_id == workflow_id);
                 if !runs.is_empty() {
@@ -166,15 +167,15 @@ async fn check_deleted(
         run_id: run_id.clone(),
     });
     let shard = deps.shards.shard_of(original.id.as_str(), workflow_id);
-    let mut export = Export::in_background(KeyPage::from([(shard.get(), keys.collect())]), false);
+    let mut export = Export::in_background(KeyPage::from([(shard.get(), keys.collect())]), None);
     while !export.is_done() {
         for (_, runs) in export.next_wave(deps).await {
             let mut records = runs?.into_iter().filter_map(|run| run.record);
             if let Some(record) = records.find(|record| record.kind() != RecordKind::Removed) {
                 return Err(Error::Refused(format!(
                     "run {} of that workflow still exists in namespace {}, and would be backed up \
-                     again. Delete it with `temporal workflow delete`, and repeat the command once \
-                     it is gone",
+                     again. Delete it with `temporal workflow delete` unless you have, and repeat the \
+                     command once it is gone, which can take a minute",
                     record.run_id, original.name
                 )));
             }
@@ -184,13 +185,14 @@ async fn check_deleted(
 }
 
 async fn remove_from(objects: &Objects, name: &SegmentName, workflow_id: &str) -> Result<()> {
-    let mut segment = objects.segment(name).await.map_err(|error| match error {
-        Error::Damaged(cause) => Error::Damaged(format!(
-            "{cause}, so it cannot be rewritten. Put an intact copy back, or delete it and {}",
-            name.keys()
-        )),
-        error => error,
-    })?;
-    (segment.records).retain(|record| record.workflow_id != workflow_id);
-    objects.put_segment(name, &segment).await
+    objects
+        .erase(name, workflow_id)
+        .await
+        .map_err(|error| match error {
+            Error::Damaged(cause) => Error::Damaged(format!(
+                "{cause}, so it cannot be rewritten. Put an intact copy back, or delete it and {}",
+                name.keys()
+            )),
+            error => error,
+        })
 }

@@ -99,7 +99,7 @@ impl Catalog {
         let usable = self.usable();
         Some(Restorable {
             earliest: times::from_wire(usable.first()?.bases.first()?.end_time),
-            latest: times::from_wire(usable.last()?.complete_time),
+            latest: self.end_of(usable.last()?),
         })
     }
 
@@ -113,12 +113,11 @@ impl Catalog {
             return None;
         }
         let usable = self.usable();
-        // A deposed cluster may have continued its chain, so the one that started last applies.
         let started = usable
             .iter()
             .rposition(|chain| times::from_wire(chain.start_time) <= at);
         let mut candidates = usable[started.unwrap_or(0)..].iter();
-        let chain = *candidates.find(|chain| at <= times::from_wire(chain.complete_time))?;
+        let chain = *candidates.find(|chain| at <= self.end_of(chain))?;
         let has_ended =
             |base: &&Base| base.end_time.is_some() && times::from_wire(base.end_time) <= at;
         let base = chain
@@ -129,10 +128,21 @@ impl Catalog {
         Some((chain, base))
     }
 
+    /// Returns the latest time that a chain can restore. A deposed cluster advances its chain until
+    /// it learns of the failover, but does not have the writes of its successor.
+    fn end_of(&self, chain: &Manifest) -> Timestamp {
+        let failovers = self.chains.iter().flat_map(|other| &other.failovers);
+        let later = failovers.filter(|failover| chain.failover_version < failover.version);
+        let times = later.map(|failover| times::from_wire(failover.time));
+        let known = times.filter(|time| !time.is_zero());
+        let ends = known.map(|time| Timestamp::from_millis(time.millis() - 1));
+        ends.fold(times::from_wire(chain.complete_time), Timestamp::min)
+    }
+
     fn usable(&self) -> Vec<&Manifest> {
         let is_usable = |chain: &&Manifest| {
             let end = chain.bases.first().and_then(|base| base.end_time);
-            end.is_some() && times::from_wire(end) <= times::from_wire(chain.complete_time)
+            end.is_some() && times::from_wire(end) <= self.end_of(chain)
         };
         self.chains.iter().filter(is_usable).collect()
     }
@@ -148,6 +158,8 @@ fn is_valid(manifest: &Manifest, chain_id: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use proto_failover::meridian::backup::v1::Failover;
+
     use super::*;
 
     fn at(second: i64) -> Timestamp {
@@ -207,6 +219,28 @@ mod tests {
         let deposed = catalog([new, chain(1, 5, &[Some(10)], 90)]);
         let found = [35, 60, 80].map(|second| selected(&deposed, second));
         assert_eq!(found, [Some((1, 0)), Some((2, 0)), None]);
+    }
+
+    #[test]
+    fn a_deposed_cluster_restores_no_time_after_the_failover() {
+        let successor = |base_end| Manifest {
+            failovers: vec![Failover {
+                version: 2,
+                time: times::to_wire(at(33)),
+            }],
+            ..chain(2, 40, &[base_end], 70)
+        };
+        let deposed = chain(1, 5, &[Some(10)], 90);
+        let scanning = catalog([deposed.clone(), successor(None)]);
+        assert_eq!(
+            [32, 35].map(|s| selected(&scanning, s)),
+            [Some((1, 0)), None]
+        );
+        let complete = catalog([deposed, successor(Some(45))]);
+        assert_eq!(
+            [32, 35].map(|s| selected(&complete, s)),
+            [Some((1, 0)), Some((2, 0))]
+        );
     }
 
     #[test]

@@ -51,6 +51,31 @@ impl Objects {
         }
     }
 
+    /// Like [`Self::keys`], but a segment whose objects have been deleted has no runs.
+    pub async fn keys_unless_deleted(&self, name: &SegmentName) -> Result<Vec<SegmentKey>> {
+        match self.keys(name).await {
+            Err(Error::Damaged(_)) if self.store.get(&name.runs()).await?.is_none() => {
+                Ok(Vec::new())
+            }
+            keys => keys,
+        }
+    }
+
+    /// Rewrites a segment without a workflow. Retention may have deleted either of its objects.
+    pub async fn erase(&self, name: &SegmentName, workflow_id: &str) -> Result<()> {
+        if let Some(mut segment) = self.get::<Segment>(&name.runs()).await? {
+            segment
+                .records
+                .retain(|record| record.workflow_id != workflow_id);
+            return self.put_segment(name, &segment).await;
+        }
+        if let Some(mut keys) = self.get::<SegmentKeys>(&name.keys()).await? {
+            keys.runs.retain(|run| run.workflow_id != workflow_id);
+            self.put(&name.keys(), &keys).await?;
+        }
+        Ok(())
+    }
+
     /// Lists a chain's segments, including those that no manifest names.
     pub async fn list_segments(&self, chain_id: &str) -> Result<BTreeSet<SegmentName>> {
         let names = self.store.list(&format!("{chain_id}/")).await?;
