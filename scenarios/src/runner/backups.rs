@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Course, inspect::loses_data};
 use crate::{
-    check::{self, Case, Restore, RestoreTime},
+    check::{self, Case, Restore, RestoreTime, RunKey},
     definition::{Action, Drill, Loss},
     oracle::Op,
     reading,
@@ -31,10 +31,31 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 impl Course<'_> {
     pub(super) async fn check_backups(&mut self, case: &Case) {
         if self.drill.world.backup {
+            let case = &self.without_deleted_runs(case).await;
             let restores = self.restore_all(case).await;
             let restores = restores.map_err(|error| format!("{error:#}"));
             self.judgements.push(check::restores_match(case, restores));
         }
+    }
+
+    /// A deletion waits for the backup, so it may have finished since the histories were read.
+    async fn without_deleted_runs(&self, case: &Case) -> Case {
+        let mut case = case.clone();
+        let requested = requested_deletions(&case);
+        for side in &self.sides {
+            let now = reading::histories(side, &requested).await;
+            let exists =
+                |key: &RunKey| now.runs.contains_key(key) || now.unreadable.contains_key(key);
+            for read in case
+                .clusters
+                .iter_mut()
+                .filter(|read| read.cluster == side.cluster)
+            {
+                read.runs
+                    .retain(|key, _| !requested.contains(key) || exists(key));
+            }
+        }
+        case
     }
 
     /// Restores the present, and a time of the workload unless the drill may lose writes. If the
@@ -63,6 +84,13 @@ impl Course<'_> {
         restores.push(restore(side, case, "earlier", last, Some(earlier)).await?);
         Ok(restores)
     }
+}
+
+fn requested_deletions(case: &Case) -> BTreeSet<RunKey> {
+    let deletions = case.calls.iter().filter(|call| call.op == Op::Delete);
+    deletions
+        .map(|call| (call.workflow_id.clone(), call.run_id.clone()))
+        .collect()
 }
 
 /// Whether the active cluster always had every acknowledged write.
@@ -113,9 +141,7 @@ async fn restore(
         client: Client::new(side.client.connections().clone(), name, QUEUE),
         ..side.clone()
     };
-    let deletions = case.calls.iter().filter(|call| call.op == Op::Delete);
-    let mut runs =
-        BTreeSet::from_iter(deletions.map(|c| (c.workflow_id.clone(), c.run_id.clone())));
+    let mut runs = requested_deletions(case);
     runs.extend(
         case.surviving()
             .into_iter()
