@@ -1,6 +1,5 @@
 """The server on Cassandra as an operator meets it: setup, an SDK, a restore, the image's variables, logins and TLS."""
 
-import os
 import re
 import signal
 import subprocess
@@ -10,17 +9,17 @@ from cassandra.auth import PlainTextAuthProvider  # type: ignore
 
 from scenarios.cassandra.nodes import Nodes
 from scenarios.cassandra.stack import (
-    ROLES,
-    Cluster,
+    CassandraCluster,
     eventually,
     fail,
     run_workflows,
-    running,
     succeed,
     wait_until,
 )
 from scenarios.compat import servers
+from scenarios.harness.cluster import SERVICES
 from scenarios.harness.postgres import postgres_server
+from scenarios.harness.process import listening
 
 ONE_REPLICA = "replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}"
 
@@ -38,7 +37,7 @@ def sample(nodes: Nodes, port: int, options: list[str]) -> None:
     succeed("schema", "setup", *config)
     fail("already has a schema", "schema", "setup", *config)
     fail("nodetool snapshot", "backup", *config, "--to", str(nodes.folder / "backup"))
-    with running([servers.meridian(), "server", *config], nodes.folder / "sample.log", port):
+    with listening([servers.meridian(), "server", *config], nodes.folder / "sample.log", port):
         eventually("namespace", "register", "--address", address, "--namespace", "default")
         subprocess.run([sys.executable, "-m", "scenarios.python.smoke", "--address", address, *options], check=True)
     for command in ["status", "upgrade", "restored"]:
@@ -49,9 +48,9 @@ def sample(nodes: Nodes, port: int, options: list[str]) -> None:
 
 def rollback(nodes: Nodes, port: int) -> None:
     """A running server notices that its shards went back in time, and continues."""
-    cluster = Cluster(nodes, "rollback", port, shards=1)
+    cluster = CassandraCluster(nodes, "rollback", port, shards=1)
     cluster.set_up()
-    with cluster.serving() as pid:
+    with cluster.serving():
         succeed("namespace", "register", "--address", cluster.address, "--namespace", "default")
         run_workflows(cluster.address)
         backup = nodes.cql("SELECT part, key, value FROM rollback.shard_rows")
@@ -61,9 +60,9 @@ def rollback(nodes: Nodes, port: int) -> None:
             for part, key, value in backup
         )
         # To the frozen server, the restore takes no time.
-        os.kill(pid, signal.SIGSTOP)
+        cluster.send_signal(signal.SIGSTOP)
         nodes.cql("TRUNCATE rollback.shard_rows", f"BEGIN UNLOGGED BATCH {rows} APPLY BATCH")
-        os.kill(pid, signal.SIGCONT)
+        cluster.send_signal(signal.SIGCONT)
         wait_until("the rollback is logged", lambda: "went back in time" in cluster.log.read_text())
         run_workflows(cluster.address)
 
@@ -75,10 +74,10 @@ def environment(nodes: Nodes, port: int) -> None:
         "VISIBILITY_POSTGRES_SEEDS": "127.0.0.1", "VISIBILITY_DB_PORT": port + 9, "VISIBILITY_POSTGRES_USER": "meridian",
         "BIND_ON_IP": "127.0.0.1", "FRONTEND_HTTP_PORT": port + 8,
     }
-    for n, role in enumerate(ROLES):
+    for n, role in enumerate(SERVICES):
         variables |= {f"{role.upper()}_GRPC_PORT": port + n, f"{role.upper()}_MEMBERSHIP_PORT": port + 4 + n}
     command = ["env", "-i", *(f"{name}={value}" for name, value in variables.items()), servers.meridian(), "server", "--from-env"]
-    with postgres_server(nodes.folder, port + 9), running(command, nodes.folder / "from-env.log", port):
+    with postgres_server(nodes.folder, port + 9), listening(command, nodes.folder / "from-env.log", port):
         eventually("namespace", "describe", "--address", f"127.0.0.1:{port}", "--namespace", "default")
         run_workflows(f"127.0.0.1:{port}")
     assert nodes.cql("SELECT key FROM from_env.history_rows LIMIT 1")
@@ -86,17 +85,17 @@ def environment(nodes: Nodes, port: int) -> None:
 
 def mistakes(nodes: Nodes, port: int) -> None:
     """Each wrong keyspace or address is rejected with its cause, before any table is created."""
-    cluster = Cluster(nodes, "missing", port)
+    cluster = CassandraCluster(nodes, "missing", port)
     nodes.cql(
         f"CREATE KEYSPACE volatile WITH {ONE_REPLICA} AND durable_writes = false",
         f"CREATE KEYSPACE temporal WITH {ONE_REPLICA}", "CREATE TABLE temporal.executions (shard_id int PRIMARY KEY)",
     )
     before = nodes.cql("SELECT keyspace_name, table_name FROM system_schema.tables")
-    fail("does not exist; create it", "schema", "setup", *cluster.config())
-    fail("durable_writes = true", "schema", "setup", *cluster.config(keyspace="volatile"))
-    fail("tables of Temporal Server", "schema", "setup", *cluster.config(keyspace="temporal"))
-    fail("one of: datacenter1", "schema", "setup", *cluster.config(datacenter="other", replicationFactor=1))
-    fail("cannot connect to Cassandra", "schema", "setup", *cluster.config(port=port + 9))
+    fail("does not exist; create it", "schema", "setup", *cluster.config_option())
+    fail("durable_writes = true", "schema", "setup", *cluster.config_option(keyspace="volatile"))
+    fail("tables of Temporal Server", "schema", "setup", *cluster.config_option(keyspace="temporal"))
+    fail("one of: datacenter1", "schema", "setup", *cluster.config_option(datacenter="other", replicationFactor=1))
+    fail("cannot connect to Cassandra", "schema", "setup", *cluster.config_option(port=port + 9))
     assert nodes.cql("SELECT keyspace_name, table_name FROM system_schema.tables") == before
 
 
@@ -126,17 +125,17 @@ def access(nodes: Nodes, port: int) -> None:
             "enabled": True, "enableHostVerification": True, "caFile": str(folder / "certs/ca.pem"),
             "certFile": str(folder / "certs/client.pem"), "keyFile": str(folder / "certs/client.key"),
         }
-        cluster = Cluster(nodes, "secure", port)
+        cluster = CassandraCluster(nodes, "secure", port)
         cluster.keyspace |= {"user": "meridian", "password": "correct-horse", "tls": tls}
-        fail("GRANT SELECT ON system_views.settings", "schema", "setup", *cluster.config())
+        fail("GRANT SELECT ON system_views.settings", "schema", "setup", *cluster.config_option())
         nodes.cql("GRANT SELECT ON system_views.settings TO meridian", **admin)
-        fail("commitlog_sync: periodic", "schema", "setup", *cluster.config())
+        fail("commitlog_sync: periodic", "schema", "setup", *cluster.config_option())
         cluster.keyspace["allowPeriodicCommitLog"] = True
-        fail("check user and password", "schema", "setup", *cluster.config(password="wrong"))
-        fail("requires a login", "schema", "setup", *cluster.config(user="", password=""))
-        fail("invalid peer certificate", "schema", "setup", *cluster.config(tls=tls | {"caFile": str(folder / "others/ca.pem")}))
-        fail("not valid for name", "schema", "setup", *cluster.config(tls=tls | {"serverName": "other"}))
-        fail("Cassandra at", "schema", "setup", *cluster.config(tls=tls | {"certFile": "", "keyFile": ""}))
+        fail("check user and password", "schema", "setup", *cluster.config_option(password="wrong"))
+        fail("requires a login", "schema", "setup", *cluster.config_option(user="", password=""))
+        fail("invalid peer certificate", "schema", "setup", *cluster.config_option(tls=tls | {"caFile": str(folder / "others/ca.pem")}))
+        fail("not valid for name", "schema", "setup", *cluster.config_option(tls=tls | {"serverName": "other"}))
+        fail("Cassandra at", "schema", "setup", *cluster.config_option(tls=tls | {"certFile": "", "keyFile": ""}))
         assert not nodes.cql("SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'secure'", **admin)
         cluster.set_up()
         with cluster.serving():

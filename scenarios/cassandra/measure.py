@@ -1,13 +1,18 @@
 """Long runs for an optimised binary: the benchmark, and a switchover after many deletions."""
 
-import json
 import re
 import subprocess
 import time
+from pathlib import Path
 
 from scenarios.cassandra.checks import ONE_REPLICA
 from scenarios.cassandra.nodes import Nodes
-from scenarios.cassandra.stack import Cluster, eventually, run_workflows, succeed
+from scenarios.cassandra.stack import (
+    CassandraCluster,
+    eventually,
+    run_workflows,
+    succeed,
+)
 from scenarios.compat import servers
 
 # Both servers get these, so that no quota limits the result.
@@ -28,17 +33,18 @@ def set_up_temporal(nodes: Nodes, keyspace: str) -> None:
 
 
 def bench(nodes: Nodes, port: int, shards: int, options: list[str]) -> None:
-    ours, theirs = (Cluster(nodes, name, port, shards) for name in ["meridian", "temporal"])
+    ours, theirs = (CassandraCluster(nodes, name, port, shards) for name in ["meridian", "temporal"])
     ours.set_up()
     set_up_temporal(nodes, theirs.name)
     theirs.visibility |= {"connectAddr": "localhost", "connectProtocol": "tcp"}
     theirs.visibility["connectAttributes"] = {"setup": "true", "cache": "private", "journal_mode": "wal"}
-    for cluster, program, quotas in [(ours, None, QUOTAS), (theirs, [servers.temporal_server()], QUOTAS + TEMPORAL_QUOTAS)]:
+    theirs.binary, theirs.is_temporal = Path(servers.temporal_server()), True
+    for cluster, quotas in [(ours, QUOTAS), (theirs, QUOTAS + TEMPORAL_QUOTAS)]:
         print(f"\n== {cluster.name}", flush=True)
-        cluster.settings.write_text(json.dumps({key: [{"value": 100_000}] for key in quotas}))
-        with cluster.serving(program) as pid:
+        cluster.write_settings(dict.fromkeys(quotas, 100_000))
+        with cluster.serving():
             eventually("namespace", "register", "--address", cluster.address, "--namespace", "default")
-            pids = f"{pid},{nodes.processes[0].pid}"
+            pids = f"{cluster.pid},{nodes.processes[0].pid}"
             load = [servers.meridian(), "bench", "--address", cluster.address]
             # Java compiles the paths of each server only after they have run for a while.
             subprocess.run([*load, "-w", "w2", "--duration", "10s"], check=True, stdout=subprocess.DEVNULL)
@@ -47,7 +53,7 @@ def bench(nodes: Nodes, port: int, shards: int, options: list[str]) -> None:
 
 def scale(nodes: Nodes, port: int, delete_runs: list[str]) -> None:
     """`delete_runs` is the command of schema/cassandra's example. One shard has all the deleted runs."""
-    west, east = Cluster(nodes, "west", port, 1), Cluster(nodes, "east", port + 10, 1, failover_version=2)
+    west, east = CassandraCluster(nodes, "west", port, 1), CassandraCluster(nodes, "east", port + 10, 1)
     west.set_up()
     east.set_up()
     namespace = ["--namespace", "default", "--address", west.address]

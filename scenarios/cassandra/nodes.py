@@ -2,7 +2,6 @@
 
 import json
 import os
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any
 from cassandra.cluster import Cluster  # type: ignore
 
 from scenarios.compat import servers
+from scenarios.harness.process import Process, kill, spawn, wait_for_port
 
 TOOLS = Path(os.environ.get("CACHE", Path.home() / ".cache/meridian")) / "tools"
 # Cassandra 4.1 does not run on Java 17.
@@ -38,7 +38,7 @@ class Nodes:
 
     def __init__(self, folder: Path, port: int, version: str) -> None:
         self.folder, self.port, self.version = folder, port, version
-        self.processes: list[subprocess.Popen] = []
+        self.processes: list[Process] = []
         self.heap = "1g"
 
     @property
@@ -54,9 +54,7 @@ class Nodes:
             yield
         finally:
             while self.processes:
-                process = self.processes.pop()
-                process.kill()
-                process.wait()
+                kill(self.processes.pop())
 
     def start(self, index: int, count: int, settings: dict[str, Any]) -> None:
         address, home = f"127.0.0.{index + 1}", self.folder / f"node{index + 1}"
@@ -87,10 +85,9 @@ class Nodes:
             "-cp", f"{jars}/*", "org.apache.cassandra.service.CassandraDaemon",
         ]
         log = home / "output.log"
-        with open(log, "w") as output:
-            self.processes.append(subprocess.Popen(command, stdout=output, stderr=output))
+        self.processes.append(spawn(command, log))
         # A node that starts before its seed gives up.
-        servers.wait_for(self.processes[-1], self.port, log, START_SECONDS, address)
+        wait_for_port(self.processes[-1], log, self.port, address, START_SECONDS)
 
     def cql(self, *statements: str, **options: Any) -> list[Any]:
         """Runs statements on the first node, and returns the rows of the last."""

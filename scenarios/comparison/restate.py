@@ -7,13 +7,14 @@ import shutil
 import socket
 import subprocess
 import sys
-import time
 import urllib.request
 from pathlib import Path
 
 from scenarios.comparison import usage
 from scenarios.comparison.cases import LONE, RESTATE_STEPS, Case, CaseFailed
 from scenarios.compat import servers
+from scenarios.harness.process import listening
+from scenarios.harness.wait import block_until
 
 SOURCE = Path(__file__).resolve().parent / "restate"
 INSTALLED = servers.CACHE / "restate"
@@ -59,7 +60,7 @@ def measure_isolated(case: Case, duration: float) -> dict[str, float]:
     with contextlib.ExitStack() as running:
         pids = {}
         for name, command, port in [("service", service, SERVICE_PORT), ("server", server, INGRESS_PORT)]:
-            process = running.enter_context(servers.started(command, Path(f"{name}.log"), port))
+            process = running.enter_context(listening(command, Path(f"{name}.log"), port))
             running.callback(process.kill)
             pids[name] = process.pid
         post(ADMIN_PORT, "deployments", {"uri": f"http://127.0.0.1:{SERVICE_PORT}"})
@@ -78,15 +79,7 @@ def measure_isolated(case: Case, duration: float) -> dict[str, float]:
 def post(port: int, path: str, body: object) -> None:
     """Retries, because the server opens its ports before it is ready."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", json.dumps(body).encode(), {"content-type": "application/json"})
-    deadline = time.monotonic() + 60
-    while True:
-        try:
-            urllib.request.urlopen(request, timeout=60).close()
-            return
-        except OSError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)
+    block_until(f"Restate accepts /{path}", lambda: urllib.request.urlopen(request, timeout=60), seconds=60, retry_on=(OSError,)).close()
 
 
 def load(case: Case, seconds: float) -> dict[str, float]:

@@ -11,6 +11,7 @@ if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.compat import servers
+from scenarios.harness.process import listening
 from scenarios.python.program import run_and_exit
 from scenarios.compat.servers import CACHE
 
@@ -60,13 +61,8 @@ async def record(address: str, only: str) -> dict:
 def served(name: str, port: int, only: str) -> Path:
     """Starts a server, records the cases, stops it."""
     print(f"{name} on port {port}", flush=True)
-    log = CACHE / f"{name}.log"
-    log.unlink(missing_ok=True)
-    server = servers.started(servers.command(name, SETTINGS, port), log, port)
-    try:
+    with listening(servers.command(name, SETTINGS, port), CACHE / f"{name}.log", port):
         return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only)
-    finally:
-        servers.stop(server)
 
 
 def write(file: Path, address: str, only: str) -> Path:

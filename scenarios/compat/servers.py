@@ -7,11 +7,11 @@ import importlib.util
 import json
 import os
 import shutil
-import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
+
+from scenarios.harness.wait import until
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -113,55 +113,20 @@ async def with_namespace(address: str, namespace: str, attributes: dict[str, str
     registration = RegisterNamespaceRequest(
         namespace=namespace, workflow_execution_retention_period=Duration(seconds=86400))
     types = {name: IndexedValueType.Value("INDEXED_VALUE_TYPE_" + kind) for name, kind in attributes.items()}
-    end = time.monotonic() + 30
-    while True:
+
+    async def prepared():
+        client = await Client.connect(address, namespace=namespace, identity="hand")
         try:
-            client = await Client.connect(address, namespace=namespace, identity="hand")
-            try:
-                await client.workflow_service.register_namespace(registration)
-            except RPCError as error:
-                if error.status != RPCStatusCode.ALREADY_EXISTS:
-                    raise
-            await client.operator_service.add_search_attributes(
-                AddSearchAttributesRequest(namespace=namespace, search_attributes=types))
-            break
-        except (RPCError, RuntimeError):  # the server, or the namespace, is not known everywhere yet
-            if time.monotonic() > end:
+            await client.workflow_service.register_namespace(registration)
+        except RPCError as error:
+            if error.status != RPCStatusCode.ALREADY_EXISTS:
                 raise
-            await asyncio.sleep(0.2)
+        await client.operator_service.add_search_attributes(
+            AddSearchAttributesRequest(namespace=namespace, search_attributes=types))
+        return client
+
+    # The server may not serve yet, and its services may not have the namespace yet.
+    client = await until(f"{address} has the namespace {namespace}", prepared, seconds=30, retry_on=(RPCError, RuntimeError))
     # What a process has remembered about the namespace has to pass.
     await asyncio.sleep(2)
     return client
-
-
-def started(command: list[str], log: Path, port: int) -> subprocess.Popen:
-    """A server that runs and listens."""
-    log.parent.mkdir(parents=True, exist_ok=True)
-    with open(log, "a") as output:
-        server = subprocess.Popen(command, stdout=output, stderr=output)
-    try:
-        wait_for(server, port, log)
-    except BaseException:
-        stop(server)
-        raise
-    return server
-
-
-def wait_for(server: subprocess.Popen, port: int, log: Path, seconds: int = 60, host: str = "127.0.0.1") -> None:
-    for _ in range(seconds * 10):
-        lacks(server.poll() is not None, f"a server that starts; see {log}")
-        try:
-            socket.create_connection((host, port), 1).close()
-            return
-        except OSError:
-            time.sleep(0.1)
-    sys.exit(f"nothing listens on port {port} after {seconds} s; see {log}")
-
-
-def stop(server: subprocess.Popen) -> None:
-    server.terminate()
-    try:
-        server.wait(30)
-    except subprocess.TimeoutExpired:  # a Temporal Server may wait for calls to others that are gone
-        server.kill()
-        server.wait()

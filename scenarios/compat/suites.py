@@ -17,6 +17,7 @@ from xml.etree import ElementTree
 from scenarios.compat import omes
 from scenarios.compat import sdk_core
 from scenarios.compat import servers
+from scenarios.harness.process import listening
 from scenarios.python.program import run_and_exit
 from scenarios.compat.servers import CACHE, HERE, ROOT
 
@@ -58,13 +59,9 @@ def serving(server: str, arguments: argparse.Namespace, log: Path):
     if arguments.suite == "go":
         attributes = attributes | omes.ATTRIBUTES
     address = f"127.0.0.1:{arguments.port}"
-    log.unlink(missing_ok=True)
-    process = servers.started(servers.command(server, settings, arguments.port), log, arguments.port)
-    try:
+    with listening(servers.command(server, settings, arguments.port), log, arguments.port):
         asyncio.run(servers.with_namespace(address, arguments.namespace, attributes))
         yield address
-    finally:
-        servers.stop(process)
 
 
 def outcomes_on(server: str, arguments: argparse.Namespace) -> Outcomes:

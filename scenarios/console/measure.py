@@ -3,11 +3,9 @@
 import argparse
 import json
 import os
-import re
 import runpy
 import signal
 import statistics
-import subprocess
 import tempfile
 import time
 import urllib.request
@@ -17,6 +15,8 @@ if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.console.secured import http
+from scenarios.harness.up import meridian_up
+from scenarios.harness.wait import block_until
 
 # Offsets from the first port of `meridian up`.
 CLUSTER_STEP = 100
@@ -55,21 +55,11 @@ def register(port: int, name: str) -> None:
     http.open(request).close()
 
 
-def measure(up: subprocess.Popen[str], port_base: int, count: int) -> None:
-    assert up.stdout
-    welcome = ""
-    while "Ctrl-C" not in welcome:
-        line = up.stdout.readline()
-        assert line, "`meridian up` exited"
-        welcome += line
-    [west_pid] = map(int, re.findall(r"west +process (\d+)", welcome))
+def measure(west_pid: int, port_base: int, count: int) -> None:
     west, east = port_base + HTTP_OFFSET, port_base + CLUSTER_STEP + HTTP_OFFSET
     for number in range(1, count):
         register(west, f"tenant-{number:05}")
-    deadline = time.monotonic() + SETTLE_SECONDS
-    while "Protected:" not in overview(west, True)[1]:
-        assert time.monotonic() < deadline, "the namespaces did not become ready"
-        time.sleep(2)
+    block_until("the namespaces are ready", lambda: "Protected:" in overview(west, True)[1], seconds=SETTLE_SECONDS, every=2)
     report("active", west)
     report("standby", east)
     os.kill(west_pid, signal.SIGSTOP)
@@ -86,13 +76,11 @@ def main() -> None:
     parser.add_argument("--namespaces", type=int, default=1000)
     parser.add_argument("--port-base", type=int, default=17233)
     args = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder:
-        options = ["--data", folder, "--port-base", str(args.port_base), "--log", "error"]
-        with subprocess.Popen([args.binary, "up", "--processes", *options], stdout=subprocess.PIPE, text=True) as up:
-            try:
-                measure(up, args.port_base, args.namespaces)
-            finally:
-                up.terminate()
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        meridian_up(args.binary, Path(folder, "data"), Path(folder, "up.log"), args.port_base, "--processes", "--log", "error") as pids,
+    ):
+        measure(pids["west"], args.port_base, args.namespaces)
 
 
 if __name__ == "__main__":

@@ -1,12 +1,15 @@
 """The harness must report failures, because every suite relies on it for its assertions."""
 
 import asyncio
+import contextlib
+import io
 import tempfile
 import unittest
 from pathlib import Path
 
 from scenarios.harness.cluster import Cluster
-from scenarios.harness.process import CommandFailed
+from scenarios.harness.process import CommandFailed, listening
+from scenarios.harness.up import meridian_up
 from scenarios.harness.wait import block_until, until
 
 
@@ -39,6 +42,15 @@ class Failures(unittest.TestCase):
         cluster.log.write_text("node started\n")
         with self.assertRaisesRegex(ChildProcessError, "no schema"):
             asyncio.run(cluster.start())
+
+    def test_a_server_that_exits_fails_the_wait_and_prints_its_log(self):
+        cluster = self.cluster("sleep 0.2; echo no schema; exit 1")
+        binary, log, port = cluster.binary, cluster.log, cluster.port
+        for server in (meridian_up(binary, cluster.folder, log, port), listening([binary], log, port)):
+            log.write_text("Ctrl-C drains\n")
+            with contextlib.redirect_stderr(io.StringIO()) as printed, self.assertRaises(ChildProcessError), server:
+                self.fail("the block ran")
+            self.assertIn("no schema", printed.getvalue())
 
     def test_a_stop_needs_exit_code_0(self):
         cluster = self.cluster("echo node started; exec sleep 600")

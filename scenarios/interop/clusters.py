@@ -17,6 +17,7 @@ from scenarios.compat import servers
 from scenarios.harness import wait
 from scenarios.harness.cluster import HTTP_OFFSET, ONE_PROCESS, Cluster, Layout
 from scenarios.harness.pair import Pair
+from scenarios.harness.process import stop_or_kill
 from scenarios.interop.link import Link
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode, TLSConfig
@@ -181,7 +182,7 @@ class InteropCluster(Cluster):
     async def stop(self) -> None:
         """Accepts any exit code, and kills a Temporal Server that keeps waiting for its peer."""
         for host in self.hosts:
-            await asyncio.to_thread(servers.stop, host.process)
+            await asyncio.to_thread(stop_or_kill, host.process)
 
     async def client(self, namespace: str) -> Client:
         """A client of a namespace that this cluster knows."""

@@ -3,7 +3,6 @@
 import json
 import shutil
 import ssl
-import subprocess
 import urllib.error
 import urllib.request
 from collections.abc import Mapping
@@ -11,8 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from scenarios.harness.process import Process, Result, kill, require_running, run
 from scenarios.manual import processes
-from scenarios.manual.processes import TIMEOUT, Failure, require, wait_for
+from scenarios.manual.processes import TIMEOUT, require, wait_for
 
 PORT = 7233
 HTTP_OFFSET = 10
@@ -32,11 +32,9 @@ class Site:
     def address(self) -> str:
         return f"{self.ip}:{self.port}"
 
-    def command(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def command(self, *arguments: str) -> Result:
         line = ["meridian", *arguments, "--address", self.address, "--output", "json"]
-        return subprocess.run(
-            line, cwd=self.folder, env=self.env, capture_output=True, text=True, timeout=TIMEOUT, check=False
-        )
+        return run(*line, cwd=self.folder, env=self.env, timeout=TIMEOUT)
 
     def cli(self, *arguments: str, exit_code: int = 0) -> Any:
         """Runs a command that must exit with `exit_code`, and returns its JSON output."""
@@ -128,8 +126,8 @@ class GeneratedPair:
         self.west = Site("west", f"{subnet}.1", PORT, folder, self.env)
         self.east = Site("east", f"{subnet}.2", PORT, folder / "east", self.env)
         self._witness = f"{subnet}.3"
-        self._started: list[subprocess.Popen[bytes]] = []
-        self._servers: dict[str, subprocess.Popen[bytes]] = {}
+        self._started: list[Process] = []
+        self._servers: dict[str, Process] = {}
 
     def up(self, settings: Mapping[str, object] | None = None, *, automatic: bool = False, config: str = "") -> None:
         """Generates and starts the pair, and waits until the namespace `default` is protected.
@@ -153,16 +151,13 @@ class GeneratedPair:
         self.run("meridian", "pair", "apply")
 
     def kill(self, cluster: Site) -> None:
-        server = self._servers.pop(cluster.name)
-        server.kill()
-        server.wait()
+        kill(self._servers.pop(cluster.name))
 
     def restart(self, cluster: Site) -> None:
         server = self._serve(cluster)
 
         def serves() -> bool:
-            if server.poll() is not None:
-                raise Failure(f"{cluster.name} exited with {server.returncode}")
+            require_running(server, self.folder / "servers.log")
             return cluster.has_namespace()
 
         wait_for(f"{cluster.name} serves", serves)
@@ -171,9 +166,7 @@ class GeneratedPair:
         self._start(["python", "secured.py", cluster.address, "work"], "workers.log")
 
     def run(self, *command: str, folder: Path | None = None) -> None:
-        done = subprocess.run(
-            command, cwd=folder or self.folder, env=self.env, capture_output=True, text=True, timeout=TIMEOUT, check=False
-        )
+        done = run(*command, cwd=folder or self.folder, env=self.env, timeout=TIMEOUT)
         require(done.returncode == 0, f"`{' '.join(command)}` exited with {done.returncode}:\n{done.stdout}{done.stderr}")
 
     def close(self) -> None:
@@ -190,10 +183,10 @@ class GeneratedPair:
             lines.writelines(f"{key}:\n  - value: {json.dumps(value)}\n" for key, value in settings.items())
         shutil.copytree(files, cluster.folder, dirs_exist_ok=True)
 
-    def _serve(self, cluster: Site) -> subprocess.Popen[bytes]:
+    def _serve(self, cluster: Site) -> Process:
         self._servers[cluster.name] = self._start([str(cluster.folder / "start.sh")], "servers.log")
         return self._servers[cluster.name]
 
-    def _start(self, command: list[str], log: str) -> subprocess.Popen[bytes]:
+    def _start(self, command: list[str], log: str) -> Process:
         self._started.append(processes.start(command, self.folder, self.env, log))
         return self._started[-1]

@@ -1,4 +1,4 @@
-"""Starts process groups, stops them by id, and waits for conditions."""
+"""Process groups, which also contain the processes that a page starts in the background."""
 
 import contextlib
 import os
@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
+from scenarios.harness.process import Process, spawn
 from scenarios.harness.wait import block_until
 
 # Seconds that one code block or one condition may take on a busy machine.
@@ -47,26 +48,14 @@ def require_free(ports: Iterable[int]) -> None:
         require(not is_listening(port), f"port {port} is in use; stop the server that listens on it")
 
 
-def start(
-    command: Sequence[str], folder: Path, env: Mapping[str, str], log: str, pass_fds: Sequence[int] = ()
-) -> subprocess.Popen[bytes]:
+def start(command: Sequence[str], folder: Path, env: Mapping[str, str], log: str, pass_fds: Sequence[int] = ()) -> Process:
     """Starts a command in a new process group, which its children join."""
-    with (folder / log).open("ab") as output:
-        process = subprocess.Popen(
-            command,
-            cwd=folder,
-            env=env,
-            stdin=subprocess.PIPE,
-            stdout=output,
-            stderr=output,
-            pass_fds=pass_fds,
-            start_new_session=True,
-        )
+    process = spawn(command, folder / log, cwd=folder, env=env, stdin=subprocess.PIPE, pass_fds=pass_fds, start_new_session=True)
     _groups.add(process.pid)
     return process
 
 
-def stop(process: subprocess.Popen[bytes]) -> None:
+def stop(process: Process) -> None:
     """Kills the group of a process that `start` returned."""
     if process.pid in _groups:
         _kill_group(process.pid)

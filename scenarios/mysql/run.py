@@ -15,7 +15,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -24,6 +23,8 @@ if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.compat import servers
+from scenarios.harness import process
+from scenarios.harness.wait import block_until
 
 ACCOUNT = """CREATE DATABASE meridian;
 CREATE USER meridian IDENTIFIED BY 'meridian';
@@ -43,17 +44,9 @@ class Stack:
 
     @contextmanager
     def running(self, name: str, command: list[str], port: int) -> Iterator[int]:
-        """Yields the process id, and prints the end of the log after a failure."""
-        log, process = self.folder / f"{name}.log", None
-        try:
-            process = servers.started(command, log, port)
-            yield process.pid
-        except BaseException:
-            print(f"--- {name}\n{log.read_text()[-4000:]}", file=sys.stderr)
-            raise
-        finally:
-            if process:
-                servers.stop(process)
+        """Yields the process id."""
+        with process.listening(command, self.folder / f"{name}.log", port) as server:
+            yield server.pid
 
     @contextmanager
     def mysql(self) -> Iterator[int]:
@@ -102,11 +95,7 @@ class Stack:
     def register_namespace(self) -> None:
         """Waits for the frontend, whose port opens before it serves."""
         command = [servers.meridian(), "namespace", "register", "--address", self.address, "--namespace", "default"]
-        deadline = time.monotonic() + 60
-        while (result := subprocess.run(command, capture_output=True, text=True, check=False)).returncode:
-            if time.monotonic() > deadline:
-                sys.exit(result.stderr)
-            time.sleep(0.2)
+        block_until("the namespace is registered", lambda: process.output_of(process.run(*command)), retry_on=(process.CommandFailed,))
 
 
 def meridian(*arguments: str) -> None:

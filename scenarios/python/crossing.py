@@ -5,10 +5,8 @@ import asyncio
 import contextlib
 import json
 import os
-import re
 import runpy
 import signal
-import subprocess
 import sys
 import tempfile
 from collections import Counter
@@ -27,6 +25,7 @@ if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness import wait
+from scenarios.harness.up import meridian_up
 from scenarios.python.program import run_and_exit
 
 api = workflowservice.v1
@@ -148,23 +147,14 @@ def working(client: Client) -> Worker:
 
 @contextlib.asynccontextmanager
 async def up(meridian: str, folder: Path, *arguments: str):
-    """Runs clusters; gives what was printed once they serve."""
-    out = folder / f"up{arguments[0]}.out"
-    command = [meridian, "up", "--data", folder / "data", "--port-base", str(PORT), "--settings", folder / "settings.yaml", *arguments]
-    with open(out, "w") as printed, subprocess.Popen(command, stdout=printed) as process:
-
-        async def serves() -> bool:
-            assert process.poll() is None, "meridian up has ended"
-            return "Ctrl-C drains" in out.read_text()
-
-        try:
-            await until("the clusters serve", serves)
-            yield out.read_text()
-        finally:
-            process.terminate()
+    """Runs clusters, and yields their process ids."""
+    clusters = meridian_up(meridian, folder / "data", folder / "up.log", PORT, "--settings", folder / "settings.yaml", *arguments)
+    with contextlib.ExitStack() as stack:
+        # The event loop must serve callbacks while the clusters start.
+        yield await asyncio.to_thread(stack.enter_context, clusters)
 
 
-async def drill(meridian: str, folder: Path, target: Target, printed: str) -> None:
+async def drill(meridian: str, folder: Path, target: Target, pids: dict[str, int]) -> None:
     clients = {name: await Client.connect(address) for name, address in ADDRESS.items()}
     crossings = []
     for move, source, to, asked in [("switchover", "west", "east", "west"), ("failover", "east", "west", "west")]:
@@ -173,7 +163,7 @@ async def drill(meridian: str, folder: Path, target: Target, printed: str) -> No
             await crossing.begin(clients[source])
             await until(f"{to} has all of it", lambda: crossing.stands(clients[to]))
         if move == "failover":
-            os.kill(int(re.search(rf"^{source} +process (\d+)", printed, re.M)[1]), signal.SIGKILL)
+            os.kill(pids[source], signal.SIGKILL)
         command = await asyncio.create_subprocess_exec(meridian, "namespace", move, "--to", to, "--address", ADDRESS[asked])
         assert await command.wait() == 0, f"the {move} has failed"
         async with working(clients[to]):
@@ -194,8 +184,8 @@ async def main() -> None:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
             (folder / "settings.yaml").write_text(json.dumps({key: [{"value": value}] for key, value in SETTINGS.items()}))
-            async with up(sys.argv[1], folder, "--processes") as printed:
-                await drill(sys.argv[1], folder, target, printed)
+            async with up(sys.argv[1], folder, "--processes") as pids:
+                await drill(sys.argv[1], folder, target, pids)
 
 
 if __name__ == "__main__":

@@ -21,6 +21,7 @@ from temporalio.client import Client
 from temporalio.common import PinnedVersioningOverride, WorkerDeploymentVersion
 from temporalio.service import RPCError, RPCStatusCode
 
+from scenarios.harness.up import meridian_up
 from scenarios.python.program import run_and_exit
 from scenarios.python.versioned import (
     DEPLOYMENT,
@@ -150,13 +151,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         settings = Path(folder) / "settings.yaml"
         settings.write_text(json.dumps({key: [{"value": value}] for key, value in SETTINGS.items()}))
-        command = [binary, "up", "--data", f"{folder}/data", "--settings", str(settings), "--port-base", str(port)]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
-            try:
-                assert server.stdout and any(b"Ctrl-C drains" in line for line in server.stdout), "the clusters did not start"
-                asyncio.run(asyncio.wait_for(run(binary, port), 180))
-            finally:
-                server.terminate()
+        with meridian_up(binary, Path(folder, "data"), Path(folder, "up.log"), port, "--settings", settings):
+            asyncio.run(asyncio.wait_for(run(binary, port), 180))
     print("the rollout kept its routing")
 
 

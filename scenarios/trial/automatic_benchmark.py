@@ -7,7 +7,6 @@ import argparse
 import asyncio
 import json
 import os
-import re
 import runpy
 import signal
 import subprocess
@@ -27,6 +26,7 @@ if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
 from scenarios.harness.process import command
+from scenarios.harness.up import meridian_up
 from scenarios.harness.wait import until
 from scenarios.python.program import run_and_exit
 
@@ -48,15 +48,16 @@ async def register(address: str, count: int) -> None:
 async def time_until(binary: Path, address: str, count: int, what: str, holds: Callable[[Any], bool]) -> float:
     """Returns the seconds until the condition holds for every namespace."""
     began = time.monotonic()
-    while time.monotonic() < began + LIMIT_SECONDS:
+
+    async def holds_for_all() -> bool:
         report = await command(binary, "auto", "status", "--address", address, "--output", "json")
         done = sum(map(holds, json.loads(report.stdout or "{}").get("namespaces", [])))
         print(f"{time.monotonic() - began:5.1f} s  {done} of {count} {what}", file=sys.stderr)
-        if done == count:
-            return round(time.monotonic() - began, 1)
-        # The status of many namespaces is expensive.
-        await asyncio.sleep(1 if count > 100 else 0.1)
-    raise TimeoutError(f"not every namespace is {what} after {LIMIT_SECONDS} s")
+        return done == count
+
+    # The status of many namespaces is expensive.
+    await until(f"every namespace is {what}", holds_for_all, seconds=LIMIT_SECONDS, every=1 if count > 100 else 0.1)
+    return round(time.monotonic() - began, 1)
 
 
 def run_workflows(binary: Path, address: str, workload: str, count: int) -> int:
@@ -66,11 +67,7 @@ def run_workflows(binary: Path, address: str, workload: str, count: int) -> int:
     return int(json.loads(report)["sections"][0]["total_workflows"])
 
 
-async def measure(binary: Path, log: Path, port: int, count: int, open_runs: int) -> dict[str, float]:
-    async def is_up() -> bool:
-        return "Ctrl-C" in log.read_text()
-
-    await until("both clusters serve", is_up)
+async def measure(binary: Path, west_pid: int, port: int, count: int, open_runs: int) -> dict[str, float]:
     east = f"127.0.0.1:{port + 100}"
     print(f"registering {count} namespaces", file=sys.stderr)
     await register(f"127.0.0.1:{port}", count - 1)
@@ -79,8 +76,7 @@ async def measure(binary: Path, log: Path, port: int, count: int, open_runs: int
         opened += run_workflows(binary, f"127.0.0.1:{port}", "sleepers", min(CHUNK, open_runs - opened))
         print(f"{opened:,} of {open_runs:,} runs are open", file=sys.stderr)
     arming = await time_until(binary, east, count, "armed", lambda namespace: namespace["is_armed"])
-    [west] = re.findall(r"^west +process (\d+)", log.read_text(), re.MULTILINE)
-    os.kill(int(west), signal.SIGKILL)
+    os.kill(west_pid, signal.SIGKILL)
     killed = time.monotonic()
     moving = await time_until(binary, east, count, "active in east", lambda namespace: namespace["active"] == "east")
     run_workflows(binary, east, "w2", 1)
@@ -98,14 +94,11 @@ def main() -> int:
     if arguments.namespaces < 1:
         parser.error("--namespaces must be positive")
     binary = Path(os.environ.get("MERIDIAN_BIN", "target/release/meridian")).resolve()
-    with tempfile.TemporaryDirectory(prefix="meridian-automatic-") as folder:
-        log = Path(folder, "up.log")
-        line = [str(binary), "up", "--processes", "--witness", f"--port-base={arguments.port}"]
-        with log.open("w") as output, subprocess.Popen(line, cwd=folder, stdout=output, stderr=output) as servers:
-            try:
-                figures = asyncio.run(measure(binary, log, arguments.port, arguments.namespaces, arguments.open_runs))
-            finally:
-                servers.terminate()
+    with (
+        tempfile.TemporaryDirectory(prefix="meridian-automatic-") as folder,
+        meridian_up(binary, Path(folder, "data"), Path(folder, "up.log"), arguments.port, "--processes", "--witness") as pids,
+    ):
+        figures = asyncio.run(measure(binary, pids["west"], arguments.port, arguments.namespaces, arguments.open_runs))
     print(json.dumps(figures) if arguments.output == "json" else "\n".join(f"{name}: {value}" for name, value in figures.items()))
     return 0
 

@@ -6,9 +6,10 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
+
+from scenarios.harness.process import Process, spawn, stop_or_kill, wait_for_output
 
 START_SECONDS = 240
 JVM_OPTIONS = "-Xms768m -Xmx768m -XX:-AlwaysPreTouch -XX:TieredStopAtLevel=1"
@@ -23,7 +24,7 @@ class Engine:
         self.home = Path(shutil.copytree(installation, folder / "home"))
         self.product = "opensearch" if (self.home / "bin/opensearch").exists() else "elasticsearch"
         self.address = f"127.0.0.1:{port}"
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Process | None = None
         self.settings: dict[str, object] = {
             "discovery.type": "single-node",
             "network.host": "127.0.0.1",
@@ -55,19 +56,14 @@ class Engine:
         if USER:
             subprocess.run(["chown", "-R", USER, self.home.parent], check=True)
         log = self.home / "output.log"
-        with log.open("wb") as output:
-            line = [self.home / "bin" / self.product]
-            self.process = subprocess.Popen(line, cwd=self.home, env=self.environment, user=USER, stdout=output, stderr=output)
-        deadline = time.monotonic() + START_SECONDS
-        while not all(text in log.read_text() for text in ("] started", "indices into cluster_state")):
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError(f"{self.product} did not start:\n{log.read_text()[-3000:]}")
-            time.sleep(0.2)
+        log.write_bytes(b"")
+        self.process = spawn([self.home / "bin" / self.product], log, cwd=self.home, env=self.environment, user=USER)
+        for pattern in (r"\] started", "indices into cluster_state"):
+            wait_for_output(self.process, log, pattern, START_SECONDS)
 
     def stop(self) -> None:
         if self.process is not None:
-            self.process.terminate()
-            self.process.wait()
+            stop_or_kill(self.process)
 
 
 @contextlib.contextmanager

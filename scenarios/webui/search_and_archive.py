@@ -106,13 +106,6 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     args.out.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as stack:
-
-        def start(name: str, command: list[str], ready: str) -> str:
-            process, found = webui.started(command, args.out / f"{name}.log", ready)
-            stack.callback(process.wait)
-            stack.callback(process.kill)
-            return found[1]
-
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         search = stack.enter_context(engine.running(args.installation.resolve(), args.port + 50)).address
         cluster = Cluster("west", Path(meridian), folder, args.port)
@@ -121,9 +114,8 @@ def main() -> None:
         stack.callback(cluster.kill)
         asyncio.run(start_cluster(cluster))
         asyncio.run(create_runs(cluster.address))
-        ui = [args.ui or webui.built(folder), "--address", cluster.address, "--port", "0"]
-        base = start("search-ui", ui, r"http server started on \D*([\d.]+:\d+)")
-        browser = stack.enter_context(contextlib.closing(Browser(f"http://{base}", args.out, chromium, driver)))
+        base = webui.start_ui(stack, args.ui or webui.built(folder), cluster.address, args.out / "search-ui.log")
+        browser = stack.enter_context(contextlib.closing(Browser(base, args.out, chromium, driver)))
         check_pages(webui.Pages(browser, None, None), search)
     print("search and archive passed")
 

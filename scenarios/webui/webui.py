@@ -1,6 +1,7 @@
 """Temporal's Web UI in a real browser against a running server; see README.md beside this file."""
 
 import argparse
+import contextlib
 import os
 import re
 import runpy
@@ -16,6 +17,8 @@ from pathlib import Path
 if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
+from scenarios.harness.process import running, wait_for_output
+from scenarios.harness.up import meridian_up
 from scenarios.python.program import run_and_exit
 
 HERE = Path(__file__).resolve().parent
@@ -66,17 +69,10 @@ class Pages:
         assert not troubles, f"{name}: the page says {troubles}"
 
 
-def started(command: list[str], log: Path, ready: str) -> tuple[subprocess.Popen, re.Match]:
-    """Starts a server and waits for the line by which it says that it serves."""
-    with log.open("w") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT)
-    end = time.monotonic() + 60
-    while not (found := re.search(ready, log.read_text(errors="replace"))):
-        if process.poll() is not None or time.monotonic() > end:
-            process.kill()
-            missing(f"{command[0]} does not serve:\n{log.read_text(errors='replace')[-2000:]}")
-        time.sleep(0.05)
-    return process, found
+def start_ui(stack: contextlib.ExitStack, binary: str, frontend: str, log: Path, pages: str = "") -> str:
+    """Runs the Web UI's server until `stack` closes, and returns its URL."""
+    server = stack.enter_context(running([binary, "--address", frontend, "--port", "0", "--pages", pages], log))
+    return "http://" + wait_for_output(server, log, r"http server started on \D*([\d.]+:\d+)")[1]
 
 
 def programs(args) -> tuple[str, str, str]:
@@ -135,35 +131,20 @@ def main() -> int:
     meridian, chromium, driver = programs(args)
     # So that what was started is stopped, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    servers = []
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         folder = Path(folder)
         out = args.out or folder
         out.mkdir(parents=True, exist_ok=True)
-        try:
-            address = args.address or f"127.0.0.1:{args.port_base}"
-            if not args.address:
-                up = [meridian, "up", "--data", str(folder / "data"), "--port-base", str(args.port_base)]
-                servers.append(started(up, out / "up.log", "Ctrl-C drains")[0])
-            binary = args.ui or built(folder)
-            addresses = [address] if args.address else [address, f"127.0.0.1:{args.port_base + 100}"]
-            bases = []
-            for frontend in addresses:
-                ui = [binary, "--address", frontend, "--port", "0", "--pages", args.pages or ""]
-                process, found = started(ui, out / f"ui-{len(bases)}.log", r"http server started on \D*([\d.]+:\d+)")
-                servers.append(process)
-                bases.append(f"http://{found[1]}")
-            work = Work(address)
-            work.fill()
-            browser = Browser(bases[0], out, chromium, driver)
-            try:
-                return run(Pages(browser, work, *bases[1:] or [None]), args.only)
-            finally:
-                browser.close()
-        finally:
-            for server in reversed(servers):
-                server.send_signal(signal.SIGINT)
-                server.wait(30)
+        address = args.address or f"127.0.0.1:{args.port_base}"
+        if not args.address:
+            stack.enter_context(meridian_up(meridian, folder / "data", out / "up.log", args.port_base))
+        binary = args.ui or built(folder)
+        addresses = [address] if args.address else [address, f"127.0.0.1:{args.port_base + 100}"]
+        bases = [start_ui(stack, binary, frontend, out / f"ui-{n}.log", args.pages or "") for n, frontend in enumerate(addresses)]
+        work = Work(address)
+        work.fill()
+        browser = stack.enter_context(contextlib.closing(Browser(bases[0], out, chromium, driver)))
+        return run(Pages(browser, work, *bases[1:] or [None]), args.only)
 
 
 if __name__ == "__main__":
