@@ -100,7 +100,13 @@ impl Hands<'_> {
             disk.rows().set_full(false);
             disk.reconnect();
         }
-        self.hurt_store(cluster, 0.0, None, &[])
+        self.hurt_store(cluster, 0.0, None, &[])?;
+        // A supervisor keeps starting the processes that could not start while the store failed.
+        let cluster = self.world.cluster_mut(cluster)?;
+        if cluster.is_struck {
+            return Ok(());
+        }
+        cluster.start()
     }
 
     pub(super) fn lose_connections(&self) {
