@@ -12,6 +12,7 @@ use std::{
 
 use anyhow::Context;
 use parking_lot::Mutex;
+use proto_ids::WorkflowId;
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Status};
 
@@ -236,6 +237,22 @@ impl Call {
     /// Whether the server promised the write.
     pub fn acknowledged(&self) -> bool {
         self.error.is_none()
+    }
+
+    /// Whether it asks to delete a run of this id, which may stand for a standalone activity or a
+    /// Nexus operation.
+    pub fn deletes(&self, workflow_id: &str) -> bool {
+        let prefix = match &self.op {
+            Op::Delete => "",
+            Op::Request { rpc, .. } if rpc.ends_with(".DeleteActivityExecution") => {
+                WorkflowId::ACTIVITY_PREFIX
+            }
+            Op::Request { rpc, .. } if rpc.ends_with(".DeleteNexusOperationExecution") => {
+                WorkflowId::OPERATION_PREFIX
+            }
+            _ => return false,
+        };
+        workflow_id.strip_prefix(prefix) == Some(&self.workflow_id)
     }
 
     /// Returns when the request was sent, in milliseconds of the run.

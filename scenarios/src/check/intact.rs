@@ -10,7 +10,6 @@ use proto_messages::temporal::api::history::v1::HistoryEvent;
 use scenarios_sim::Branches;
 
 use super::{Case, Checker, Judgement, RunKey, equal::difference, run_name};
-use crate::oracle::Op;
 
 /// The branches that each cluster must keep.
 #[derive(Default)]
@@ -41,7 +40,7 @@ impl IntactHistories {
     pub(crate) fn check(&self, case: &Case, stored: &BTreeMap<String, Branches>) -> Judgement {
         let may_be_deleted = |(workflow_id, _): &RunKey| {
             let mut calls = case.calls.iter();
-            case.may_vanish || calls.any(|c| c.op == Op::Delete && c.workflow_id == *workflow_id)
+            case.may_vanish || calls.any(|c| c.deletes(workflow_id))
         };
         let (mut checked, mut lost) = (0, Vec::new());
         for (cluster, runs) in &self.0 {
