@@ -44,7 +44,7 @@ pub(crate) struct Entry {
 /// Why an entry is evicted before the cache is full.
 #[derive(Clone, Copy)]
 pub(crate) enum Inactive {
-    /// All its loaded runs are closed.
+    /// All its loaded runs are closed, or it is [cold](Cached::is_cold).
     Closed = 1,
     /// It has no run and no pointer, usually because the workflow was deleted.
     Empty = 2,
@@ -59,6 +59,8 @@ pub(crate) struct Cached {
     pub(crate) last: Option<Arc<Ticket>>,
     /// State in memory is invalid: it is dropped once the last write has ended.
     pub(crate) reload: bool,
+    /// The last holder of the lock expects no further use, although a run may be open.
+    pub(crate) is_cold: bool,
     /// The current pointer; the outer `None` means not loaded.
     pub(crate) current: Option<Option<CurrentRecord>>,
     /// Loaded runs.
@@ -135,7 +137,7 @@ impl Cached {
             return (!has_pointer).then_some(Inactive::Empty);
         }
         let is_open = self.runs.iter().any(|run| run.mutable_state.is_running());
-        (!is_open).then_some(Inactive::Closed)
+        (self.is_cold || !is_open).then_some(Inactive::Closed)
     }
 }
 

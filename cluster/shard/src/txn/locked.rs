@@ -49,6 +49,7 @@ impl Locked {
             since: Instant::now(),
             absent: None,
         };
+        locked.cached.is_cold = false;
         locked.refresh().await;
         shard.check()?;
         Ok(locked)

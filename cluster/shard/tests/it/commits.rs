@@ -424,6 +424,37 @@ async fn closed_runs_leave_the_cache_first() {
     the_oldest_closed_run_is_evicted(1, 700).await;
 }
 
+#[tokio::test]
+async fn open_runs_that_are_marked_cold_do_not_fill_the_cache() {
+    let mut options = quick();
+    options.shard_count = 1;
+    let world = World::with(options, namespace(), false);
+    let is_loaded_again = async |id: &str| {
+        let loads = || {
+            let text = world.metrics.text();
+            let mut lines = text.lines().map(str::to_owned);
+            lines.find(|line| line.starts_with("meridian_workflow_loads_total"))
+        };
+        let before = loads();
+        world.signals(id).await;
+        loads() != before
+    };
+    world.start("in use").await.unwrap();
+    for n in 0..700 {
+        let run = RunKey::new(NS, format!("w{n}"), "");
+        world.start(run.workflow_id.as_str()).await.unwrap();
+        let mark = async |txn: &mut cluster_shard::Txn| {
+            txn.mark_cold();
+            Ok::<_, ShardError>(())
+        };
+        let shard = world.shard(run.workflow_id.as_str()).await;
+        let marked = shard.replicate(&run.namespace_id, &run.workflow_id, mark);
+        marked.await.unwrap();
+    }
+    assert!(!is_loaded_again("in use").await);
+    assert!(is_loaded_again("w0").await);
+}
+
 /// No shard reaches its own limit.
 #[tokio::test]
 async fn the_shards_of_a_host_share_a_limit_on_closed_runs() {
