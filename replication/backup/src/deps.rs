@@ -39,4 +39,9 @@ impl BackupDeps {
     pub(crate) fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.env.clock.now_nanos())
     }
+
+    /// Returns an id for the names of objects.
+    pub(crate) fn random_id(&self) -> String {
+        format!("{:016x}", self.env.random.number())
+    }
 }

@@ -123,7 +123,7 @@ impl BackupService for Backups {
                 tokio::select! {
                     biased;
                     () = sender.closed() => {}
-                    preview = copy::preview(&deps, plan, options, report) => {
+                    preview = copy::preview(&deps, plan, report) => {
                         // This fails only if the caller is gone.
                         let _ = sender.send(preview.map_err(Status::from)).await;
                     }

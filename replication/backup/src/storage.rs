@@ -6,12 +6,14 @@
 mod catalog;
 mod chain;
 mod envelope;
+mod lease;
 mod names;
 mod objects;
 
 pub(crate) use self::{
     catalog::{Catalog, Restorable},
     chain::{end_segment, segment_name},
+    lease::ErasureLease,
     names::SegmentName,
     objects::Objects,
 };

@@ -23,7 +23,7 @@ async def run(rig):
     await west.retry_cli(f"namespace restore --from {uri} --dry-run")
     await survives_a_crash(west, uri)
     await reports_damage(west, uri, max(folder.glob("*/*.runs"), key=lambda path: path.stat().st_size))
-    await erases(west, uri)
+    await erases(west, uri, folder)
 
 
 async def survives_a_crash(cluster, uri):
@@ -77,7 +77,7 @@ async def reports_damage(cluster, uri, segment):
         path.write_bytes(data)
 
 
-async def erases(cluster, uri):
+async def erases(cluster, uri, folder):
     before = orders.now()
     await runs.temporal(cluster, "orders", "workflow", "delete", "--workflow-id", ORDERS[0])
     assert (await orders.until_restorable(cluster, uri, before))["open_runs"] == len(ORDERS) + 1
@@ -86,7 +86,18 @@ async def erases(cluster, uri):
         return not await exists(cluster, "orders", ORDERS[0])
 
     await until("the workflow is deleted", is_deleted)
-    erased = await cluster.cli(f"namespace backup erase --from {uri} --workflow-id {ORDERS[0]}")
+    line = f"namespace backup erase --from {uri} --workflow-id {ORDERS[0]}"
+    # The lease of an erasure in another cluster.
+    leases, now_ms = folder / "erasures", int(1000 * orders.now().timestamp())
+    leases.mkdir()
+    lease = leases / f"{now_ms + 300_000}.0123456789abcdef"
+    lease.touch()
+    refused = await cluster.run_cli(line)
+    assert refused.returncode == 1 and "another erasure" in refused.stdout + refused.stderr, refused
+    assert list(leases.iterdir()) == [lease]
+    lease.rename(leases / f"{now_ms}.0123456789abcdef")
+    erased = await cluster.cli(line)
+    assert not list(leases.iterdir())
     assert len(erased["run_ids"]) == 1, erased
     await cluster.cli(f"namespace restore --from {uri} --at {orders.flag(before)} --as erased")
     assert [await exists(cluster, "erased", order) for order in ORDERS[:2]] == [False, True]

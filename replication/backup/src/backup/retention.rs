@@ -52,17 +52,19 @@ pub(super) struct Garbage {
 impl Garbage {
     /// Lists the chain's segments before `first_segment`, and removes all earlier chains from the
     /// catalog. The chain's stored manifest must have been trimmed to that segment.
+    ///
+    /// A partial chain leaves the earlier ones, which may have the only copy of its missing runs.
     pub async fn collect(
         &mut self,
         objects: &Objects,
         catalog: &mut Catalog,
-        chain_id: &str,
+        chain: &Manifest,
         first_segment: u64,
     ) -> Result<()> {
-        let mut segments = objects.list_segments(chain_id).await?;
+        let mut segments = objects.list_segments(&chain.chain_id).await?;
         segments.retain(|segment| segment.number < first_segment);
-        let own = catalog.chains.iter().position(|c| c.chain_id == chain_id);
-        let earlier = ..own.unwrap_or(0);
+        let own = (catalog.chains.iter()).position(|c| c.chain_id == chain.chain_id);
+        let earlier = ..own.filter(|_| !chain.is_partial).unwrap_or(0);
         for chain in &catalog.chains[earlier] {
             segments.extend(objects.list_segments(&chain.chain_id).await?);
         }

@@ -67,7 +67,7 @@ pub(super) struct Round {
 }
 
 impl Writer {
-    /// Continues this cluster's last chain if no failover has happened since, or starts a new one.
+    /// Continues this cluster's last chain if it still suits the namespace, or starts a new one.
     pub async fn open(deps: &BackupDeps, namespace: &Namespace, backup: &Backup) -> Result<Self> {
         let objects = Objects::open(deps, &backup.uri)?;
         let mut catalog = Catalog::read(&objects).await?;
@@ -77,7 +77,7 @@ impl Writer {
                 && chain.failover_version == namespace.failover_version.get()
                 && chain.positions.len() == deps.shards.shard_count() as usize
         });
-        let chain = match last {
+        let chain = match last.filter(|chain| can_continue(chain, namespace)) {
             Some(chain) => chain.clone(),
             None => new_chain(deps, namespace)?,
         };
@@ -88,7 +88,7 @@ impl Writer {
             deps: deps.clone(),
             uri: backup.uri.clone(),
             objects,
-            id: random_id(deps),
+            id: deps.random_id(),
             chain,
             catalog,
             buffer: SegmentBuffer::default(),
@@ -107,7 +107,7 @@ impl Writer {
     }
 
     pub fn is_for(&self, namespace: &Namespace, backup: &Backup) -> bool {
-        self.uri == backup.uri && self.chain.failover_version == namespace.failover_version.get()
+        self.uri == backup.uri && can_continue(&self.chain, namespace)
     }
 
     pub fn restorable(&self) -> Option<Restorable> {
@@ -354,14 +354,18 @@ impl Writer {
         if let Some(first) = first_segment
             && self.collected_before.replace(first) != Some(first)
         {
-            let (objects, chain_id) = (&self.objects, &self.chain.chain_id);
-            (self
-                .garbage
-                .collect(objects, &mut self.catalog, chain_id, first))
-            .await?;
+            let (objects, catalog) = (&self.objects, &mut self.catalog);
+            let collect = self.garbage.collect(objects, catalog, &self.chain, first);
+            collect.await?;
         }
         self.garbage.delete_some(&self.objects).await
     }
+}
+
+/// A deleted namespace cannot start a chain, so its partial chain has to reach the deletion.
+fn can_continue(chain: &Manifest, namespace: &Namespace) -> bool {
+    chain.failover_version == namespace.failover_version.get()
+        && (chain.is_partial == namespace.is_partial() || namespace.is_deleted())
 }
 
 fn new_chain(deps: &BackupDeps, namespace: &Namespace) -> Result<Manifest> {
@@ -382,16 +386,13 @@ fn new_chain(deps: &BackupDeps, namespace: &Namespace) -> Result<Manifest> {
         namespace: namespace.name.to_string(),
         cluster: deps.clusters.current_name().to_string(),
         failover_version: namespace.failover_version.get(),
-        chain_id: format!("{}-{}", now.millis(), random_id(deps)),
+        chain_id: format!("{}-{}", now.millis(), deps.random_id()),
         start_time: times::to_wire(now),
         positions: vec![Default::default(); deps.shards.shard_count() as usize],
         failovers: failovers.collect(),
+        is_partial: namespace.is_partial(),
         ..Manifest::default()
     })
-}
-
-fn random_id(deps: &BackupDeps) -> String {
-    format!("{:016x}", deps.env.random.number())
 }
 
 fn removal(key: &ShardRunKey) -> RunRecord {

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use namespaces::{CopySource, Namespace};
 use proto_failover::meridian::backup::v1::{
-    Base, CopyOptions, Manifest, SegmentRange, SettingsReference, Source, source::Kind,
+    Base, CopyOptions, CopyProgress, CopyStep, Manifest, SegmentRange, SettingsReference, Source,
+    source::Kind,
 };
 use proto_ids::Timestamp;
-use proto_replication::meridian::replication::v1::CopiedSettings;
+use proto_replication::meridian::replication::v1::{CopiedSettings, IncompleteRun};
 
+use super::source::note_incomplete;
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},
@@ -24,10 +26,10 @@ pub(crate) struct Plan {
     pub source: CopySource,
     pub time: Timestamp,
     pub settings: CopiedSettings,
-    /// Both are `None` if the source is a namespace.
-    pub segments: Option<SegmentRange>,
+    /// `None` if the source is a namespace.
     pub restorable: Option<Restorable>,
-    pub warnings: Vec<String>,
+    /// The progress before anything is read.
+    pub progress: CopyProgress,
 }
 
 impl Plan {
@@ -75,9 +77,11 @@ impl Plan {
             },
             time: time.unwrap_or(now),
             settings: namespace.copied_settings(),
-            segments: None,
             restorable: None,
-            warnings: Vec::from_iter(time.map(|_| warning.to_owned())),
+            progress: CopyProgress {
+                warnings: Vec::from_iter(time.map(|_| warning.to_owned())),
+                ..start_with(options)
+            },
         })
     }
 
@@ -125,14 +129,8 @@ impl Plan {
                 times::text(base_end)
             ));
         }
-        Ok(Self {
-            source: CopySource {
-                namespace_id: chain.namespace_id.as_str().into(),
-                name: chain.namespace.as_str().into(),
-                backup_uri: Some(uri.to_owned()),
-            },
-            time,
-            settings: read_settings(&objects, chain, base, time, &mut warnings).await?,
+        let settings = read_settings(&objects, chain, base, time, &mut warnings).await?;
+        let mut progress = CopyProgress {
             segments: Some(SegmentRange {
                 chain_id: chain.chain_id.clone(),
                 parts: chain.parts.clone(),
@@ -140,9 +138,44 @@ impl Plan {
                 next_segment: base.first_segment,
                 until: times::to_wire(time.max(base_end).plus(READ_AHEAD)),
             }),
-            restorable: Some(restorable),
             warnings,
+            ..start_with(options)
+        };
+        if chain.is_partial {
+            note_incomplete(&mut progress, vec![unknown_runs(chain)]);
+        }
+        Ok(Self {
+            source: CopySource {
+                namespace_id: chain.namespace_id.as_str().into(),
+                name: chain.namespace.as_str().into(),
+                backup_uri: Some(uri.to_owned()),
+            },
+            time,
+            settings,
+            restorable: Some(restorable),
+            progress,
         })
+    }
+}
+
+fn start_with(options: &CopyOptions) -> CopyProgress {
+    CopyProgress {
+        options: Some(*options),
+        step: CopyStep::Import.into(),
+        ..CopyProgress::default()
+    }
+}
+
+/// Stands for the runs that are missing from a partial chain.
+fn unknown_runs(chain: &Manifest) -> IncompleteRun {
+    IncompleteRun {
+        cause: format!(
+            "cluster {} wrote this part of the backup, from {} on, while it may not have had all \
+             runs. An earlier or a later time may have them",
+            chain.cluster,
+            times::text(times::from_wire(chain.start_time))
+        ),
+        ..IncompleteRun::default()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_failover::meridian::backup::v1::{CopyOptions, CopyProgress, RestorePreview};
+use proto_failover::meridian::backup::v1::RestorePreview;
 use proto_ids::{Timestamp, maps::HashMap};
 use proto_messages::{
     schedule,
@@ -47,14 +47,9 @@ enum RunState {
 pub(crate) async fn preview(
     deps: &BackupDeps,
     plan: Plan,
-    options: CopyOptions,
     report: impl Fn(f64),
 ) -> Result<RestorePreview> {
-    let mut progress = CopyProgress {
-        options: Some(options),
-        segments: plan.segments,
-        ..CopyProgress::default()
-    };
+    let mut progress = plan.progress;
     // The work that a restore would repeat is in the later segments.
     if let Some(range) = &mut progress.segments {
         range.until = times::to_wire(Timestamp::MAX);
@@ -95,7 +90,7 @@ pub(crate) async fn preview(
             .and_then(|range| times::to_wire(range.latest)),
         incomplete_count: progress.incomplete_count,
         incomplete: progress.incomplete,
-        warnings: plan.warnings,
+        warnings: progress.warnings,
         ..RestorePreview::default()
     };
     runs.values().for_each(|run| run.add_to(&mut preview));

@@ -6,8 +6,7 @@ use namespaces::{
     CopyPurpose, CopyStage, Namespace, NamespaceCopy, Refusal, limits::ID_LENGTH, rules::NewCopy,
 };
 use proto_failover::meridian::backup::v1::{
-    CopyInfo, CopyOptions, CopyProgress, CopyState, CopyStep, Source, StartCopyRequest,
-    source::Kind,
+    CopyInfo, CopyOptions, CopyProgress, CopyState, Source, StartCopyRequest, source::Kind,
 };
 use proto_messages::time::duration_from_proto;
 
@@ -52,13 +51,7 @@ pub(super) async fn start(deps: &BackupDeps, request: &StartCopyRequest) -> Resu
     };
     // The record comes first, because the job starts as soon as the namespace exists.
     let mut progress = load_progress(deps, &wanted.id).await?;
-    progress.value = CopyProgress {
-        options: Some(options),
-        segments: plan.segments,
-        step: CopyStep::Import.into(),
-        warnings: plan.warnings,
-        ..CopyProgress::default()
-    };
+    progress.value = plan.progress;
     progress.save().await?;
     match deps.manager.register_copy(&wanted).await {
         Ok(namespace) => describe(&namespace, progress.value),

@@ -15,16 +15,11 @@ use tokio::time::{Instant, sleep};
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},
-    record::Record,
     scan::{Export, KeyPage},
-    storage::{Catalog, Objects, SegmentName},
+    storage::{Catalog, ErasureLease, Objects, SegmentName},
     times,
 };
 
-/// Has the time until which an erasure holds the lease of a backup, by namespace id.
-const LEASES: &str = "backup-erasures";
-/// Longer than the storage calls for one segment can take.
-const LEASE_FOR: Duration = Duration::from_secs(300);
 /// A backup whose latest time is this old is taken to have no writer.
 const STOPPED_AFTER: Duration = Duration::from_secs(600);
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
@@ -56,31 +51,22 @@ pub(super) async fn erase(
         check_deleted(deps, &original, workflow_id, &erasure.run_ids).await?;
     }
 
-    // Two erasures that rewrote one segment concurrently would each put the other's workflow back.
-    let mut lease = Record::<prost_types::Timestamp>::load(deps, LEASES, &namespace_id).await?;
-    let until = times::from_wire(Some(lease.value));
-    if deps.now() < until {
-        return Err(Error::Refused(format!(
-            "another erasure is rewriting this backup; retry when it has finished, or after {}",
-            times::text(until)
-        )));
-    }
+    let mut lease = ErasureLease::new(&objects, deps.random_id());
     let rewrite = async {
         for name in &segments {
-            lease.value = proto_messages::time::to_proto(deps.now().plus(LEASE_FOR));
-            lease.save().await?;
+            lease.hold(deps.now()).await?;
             remove_from(&objects, name, workflow_id).await?;
             erasure.segments_rewritten += 1;
             report(&erasure);
         }
         Ok::<_, Error>(())
     };
-    rewrite.await.and(lease.delete().await)?;
+    rewrite.await.and(lease.release().await)?;
     erasure.is_complete = true;
     Ok(erasure)
 }
 
-/// The lease is in one cluster's store, and only the writer's cluster knows for sure which runs exist.
+/// Only the writer's cluster knows for sure which runs exist.
 fn check_cluster(deps: &BackupDeps, chain: &Manifest) -> Result<()> {
     let latest = times::from_wire(chain.complete_time).max(times::from_wire(chain.start_time));
     if chain.cluster == deps.clusters.current_name().as_str()

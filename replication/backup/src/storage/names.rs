@@ -1,6 +1,9 @@
 //! The names of a backup's objects, relative to its URI.
 
+use proto_ids::Timestamp;
+
 pub(super) const MANIFESTS: &str = "manifests/";
+pub(super) const LEASES: &str = "erasures/";
 
 pub(super) fn manifest(chain_id: &str, writer_id: &str) -> String {
     format!("{MANIFESTS}{chain_id}.{writer_id}")
@@ -10,6 +13,16 @@ pub(super) fn manifest(chain_id: &str, writer_id: &str) -> String {
 pub(super) fn chain_of_manifest(name: &str) -> Option<&str> {
     let (chain_id, writer_id) = name.strip_prefix(MANIFESTS)?.split_once('.')?;
     (is_id(chain_id) && is_id(writer_id)).then_some(chain_id)
+}
+
+pub(super) fn lease(until: Timestamp, holder_id: &str) -> String {
+    format!("{LEASES}{}.{holder_id}", until.millis())
+}
+
+/// Returns the end and the holder of a lease, or `None` for an object that Meridian has not written.
+pub(super) fn parse_lease(name: &str) -> Option<(Timestamp, &str)> {
+    let (until, holder_id) = name.strip_prefix(LEASES)?.split_once('.')?;
+    is_id(holder_id).then_some((Timestamp::from_millis(until.parse().ok()?), holder_id))
 }
 
 /// Whether the text is safe as a part of a path. A manifest is input, and may have any text.
