@@ -20,7 +20,9 @@ use tonic::Code;
 use crate::{connect::Server, inside, time_bound::TimeBound};
 
 const POLL_EVERY: Duration = Duration::from_millis(250);
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The limit between two messages of a stream. The server's own limits end sooner, and name a cause.
+pub(crate) const MESSAGE_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long a command follows a copy while the server does not respond.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(60);
 const LINE_EVERY: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use proto_failover::meridian::backup::v1::{PreviewRestoreRequest, RestorePreview, Source};
 use serde::Serialize;
 
-use super::{IncompleteRun, ProgressLines, caveat_lines};
+use super::{CALL_TIMEOUT, IncompleteRun, MESSAGE_TIMEOUT, ProgressLines, caveat_lines};
 use crate::{Format, UNKNOWN, connect::Server, output};
 
 /// The fields are those of `RestorePreview`.
@@ -39,10 +39,16 @@ pub(super) async fn run(
         source: Some(source),
         skip_damaged,
     };
-    let messages = server.backup().preview_restore(request).await;
+    let messages = server
+        .within(CALL_TIMEOUT, server.backup().preview_restore(request))
+        .await;
     let mut messages = messages.map_err(failed)?.into_inner();
     let mut lines = ProgressLines::default();
-    while let Some(message) = messages.message().await.map_err(failed)? {
+    while let Some(message) = server
+        .within(MESSAGE_TIMEOUT, messages.message())
+        .await
+        .map_err(failed)?
+    {
         if !message.is_complete {
             lines.show(format!("reading: {} %", (message.fraction * 100.0).floor()));
             continue;

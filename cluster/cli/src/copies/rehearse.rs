@@ -86,7 +86,9 @@ async fn run(mut args: RehearseArgs) -> anyhow::Result<ExitCode> {
         }),
     };
     let server = args.global.connect.connect().await?;
-    let started = server.backup().start_copy(request).await;
+    let started = server
+        .within(CALL_TIMEOUT, server.backup().start_copy(request))
+        .await;
     let started = started.map_err(|status| server.backup_error("start the rehearsal", status))?;
     let started = started.into_inner();
     tell!(

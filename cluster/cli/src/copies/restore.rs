@@ -10,7 +10,8 @@ use proto_failover::meridian::backup::v1::{
 use serde::Serialize;
 
 use super::{
-    IncompleteRun, ProgressLines, caveat_lines, copying_line, follow, parse_time, preview,
+    CALL_TIMEOUT, IncompleteRun, ProgressLines, caveat_lines, copying_line, follow, parse_time,
+    preview,
 };
 use crate::{GlobalArgs, UNKNOWN, output, time_bound::TimeBound};
 
@@ -91,7 +92,9 @@ pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             rehearsal: None,
         }),
     };
-    let started = server.backup().start_copy(request).await;
+    let started = server
+        .within(CALL_TIMEOUT, server.backup().start_copy(request))
+        .await;
     let started = started.map_err(|status| server.backup_error("start the restore", status))?;
     let started = started.into_inner();
     if started.state() == CopyState::Copying {
@@ -116,7 +119,12 @@ pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
 pub(crate) async fn resume(args: ResumeArgs) -> anyhow::Result<ExitCode> {
     let server = args.global.connect.connect().await?;
     let namespace = args.namespace;
-    let resumed = server.backup().resume_copy(CopyName { namespace }).await;
+    let resumed = server
+        .within(
+            CALL_TIMEOUT,
+            server.backup().resume_copy(CopyName { namespace }),
+        )
+        .await;
     let resumed = resumed.map_err(|status| server.backup_error("resume the namespace", status))?;
     args.global
         .output

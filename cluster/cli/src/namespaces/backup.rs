@@ -13,7 +13,11 @@ use proto_messages::temporal::api::{
 };
 use serde::Serialize;
 
-use crate::{GlobalArgs, connect::Server, copies::ProgressLines};
+use crate::{
+    GlobalArgs,
+    connect::Server,
+    copies::{CALL_TIMEOUT, MESSAGE_TIMEOUT, ProgressLines},
+};
 
 /// Commands on the continuous backup of a namespace.
 #[derive(Clone, Debug, Subcommand)]
@@ -102,7 +106,9 @@ async fn enable(mut args: EnableArgs) -> anyhow::Result<ExitCode> {
         namespace: args.namespace.to_string(),
         uri: args.to.clone(),
     };
-    let prepared = server.backup().prepare_backup(request).await;
+    let prepared = server
+        .within(CALL_TIMEOUT, server.backup().prepare_backup(request))
+        .await;
     prepared.map_err(|status| server.backup_error("prepare the backup", status))?;
     let backup = Backup {
         uri: args.to.clone(),
@@ -116,7 +122,7 @@ async fn enable(mut args: EnableArgs) -> anyhow::Result<ExitCode> {
     };
     args.global.output.print(&configured, |_| {
         vec![format!(
-            "The backup of {} to {} is starting. `meridian status` shows the times that it can restore.",
+            "The backup of {} to {} is on. `meridian status` shows the times that it can restore.",
             args.namespace, args.to
         )]
     })?;
@@ -150,7 +156,9 @@ async fn store(server: &Server, namespace: &str, setting: BackupSetting) -> anyh
         }),
         ..UpdateNamespaceRequest::default()
     };
-    let updated = server.workflow().update_namespace(request).await;
+    let updated = server
+        .within(CALL_TIMEOUT, server.workflow().update_namespace(request))
+        .await;
     updated.context(server.cannot(&format!("update namespace {namespace}")))?;
     Ok(())
 }
@@ -162,11 +170,17 @@ async fn erase(args: EraseArgs) -> anyhow::Result<ExitCode> {
         backup_uri: args.from,
         workflow_id: args.workflow_id.clone(),
     };
-    let messages = server.backup().erase_workflow(request).await;
+    let messages = server
+        .within(CALL_TIMEOUT, server.backup().erase_workflow(request))
+        .await;
     let mut messages = messages.map_err(failed)?.into_inner();
     let mut lines = ProgressLines::default();
     lines.show("erasing; a running backup first has to reach the present".to_owned());
-    while let Some(erasure) = messages.message().await.map_err(failed)? {
+    while let Some(erasure) = server
+        .within(MESSAGE_TIMEOUT, messages.message())
+        .await
+        .map_err(failed)?
+    {
         if !erasure.is_complete {
             let searched = counted(erasure.segments_searched, "segment");
             lines.show(format!(
