@@ -106,6 +106,7 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
         helm: master.is_helm,
         namespaces: vec![Namespace::new(namespace, Protection::Asynchronous)],
         sites,
+        backups: None,
         temporal: None,
     };
     if let Some(address) = master.settings["system.witnessAddress"][0]["value"].as_str() {

@@ -11,10 +11,12 @@ use serde::{Deserialize, Deserializer, de::Error};
 
 use crate::automatic::WithoutStandby;
 
+mod backups;
 mod check;
 mod database;
 mod text;
 
+pub(super) use backups::Backups;
 pub(super) use check::namespace_name;
 pub(super) use database::Database;
 
@@ -43,6 +45,7 @@ pub(super) struct Description {
     /// One or two. The first is the master cluster.
     #[serde(rename = "site")]
     pub sites: Vec<Site>,
+    pub backups: Option<Backups>,
     pub temporal: Option<Temporal>,
 }
 

@@ -16,7 +16,9 @@ use serde::Serialize;
 
 use super::{
     authorities::{Authorities, GATEWAY, WITNESS},
-    description::{self, Database, Description, GATEWAY_PORT, Namespace, Protection, Site},
+    description::{
+        self, Backups, Database, Description, GATEWAY_PORT, Namespace, Protection, Site,
+    },
     directory::Directory,
     files::{self, BALANCER},
     from_temporal::{self, TemporalArgs},
@@ -61,6 +63,13 @@ pub struct InitArgs {
     /// Also configure a witness for automatic failover on this host.
     #[arg(long, value_name = "HOST", value_parser = host_name)]
     pub witness: Option<String>,
+    /// Also allow backups of namespaces below this URI: file:///PATH, s3://BUCKET or gs://BUCKET.
+    /// Both sites must reach the same storage.
+    #[arg(long, value_name = "URI")]
+    pub backup_storage: Option<String>,
+    /// Region of the S3 bucket in --backup-storage.
+    #[arg(long, value_name = "REGION", requires = "backup_storage")]
+    pub backup_region: Option<String>,
     /// Write values and secrets for the Helm chart instead of configuration files.
     #[arg(long)]
     pub helm: bool,
@@ -144,6 +153,10 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         helm: args.helm,
         namespaces: vec![Namespace::new(&args.namespace, protection)],
         sites: sites.collect(),
+        backups: args.backup_storage.clone().map(|storage| Backups {
+            storage,
+            region: args.backup_region.clone(),
+        }),
         temporal: None,
     };
     description.check()?;
@@ -217,6 +230,16 @@ fn next_steps(directory: &Directory, description: &Description) -> anyhow::Resul
         "connect the clusters, and protect the namespace: {}",
         directory.command("apply")
     ));
+    if let Some(backups) = &description.backups {
+        let (root, name) = (
+            backups.storage.trim_end_matches('/'),
+            description.first_namespace(),
+        );
+        texts.push(format!(
+            "with a profile from {}, start the backup: meridian namespace backup enable --namespace {name} --to {root}/{name}",
+            path(files::PROFILES)
+        ));
+    }
     texts.push(format!(
         "for the console at https://{}:7243/console, trust {} in your browser, and import the \
          result of: openssl pkcs12 -export -in {} -inkey {} -out operator.p12",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::description::{
-    Database, Description, GATEWAY_PORT, Site, Temporal, WITNESS_PORT, host_of,
+    Backups, Database, Description, GATEWAY_PORT, Site, Temporal, WITNESS_PORT, host_of,
 };
 
 const SCRIPT: &str = include_str!("templates/start.sh.in");
@@ -42,6 +42,7 @@ impl Values {
                 "metrics_ip",
                 if is_checked { "0.0.0.0" } else { "127.0.0.1" },
             )
+            .with_backups(description.backups.as_ref())
             .with_hosts(site)
             .with_temporal(site, description.temporal_of(site))
     }
@@ -71,6 +72,20 @@ impl Values {
             }
         }
         text
+    }
+
+    fn with_backups(self, backups: Option<&Backups>) -> Self {
+        // The description's check has rejected a section without a provider.
+        let Some((backups, Ok(provider))) = backups.map(|one| (one, one.provider())) else {
+            return self;
+        };
+        let root = &backups.storage;
+        let history =
+            format!("state: enabled, allowedRoots: [\"{root}\"], provider: {{ {provider} }}");
+        self.with(
+            "archival",
+            format!("archival:    # the storage of backups\n  history: {{ {history} }}"),
+        )
     }
 
     /// Internal ports accept only certificates with the site's name, so they need no CA of their own.

@@ -50,6 +50,9 @@ impl Description {
             self.check_site(site)
                 .with_context(|| format!("site {}", site.name))?;
         }
+        if let Some(backups) = &self.backups {
+            backups.provider()?;
+        }
         if let Some(temporal) = &self.temporal {
             self.check_temporal(temporal)?;
         }

@@ -32,6 +32,10 @@ impl Display for Description {
             writeln!(f, "protection = \"{}\"", namespace.protection.name())?;
         }
         self.sites.iter().try_for_each(|one| site(f, one))?;
+        if let Some(backups) = &self.backups {
+            writeln!(f, "\n[backups]\nstorage = \"{}\"", backups.storage)?;
+            optional(f, "region", backups.region.as_ref())?;
+        }
         self.temporal.iter().try_for_each(|one| temporal(f, one))
     }
 }

@@ -28,6 +28,7 @@ global:
 services:
   frontend: { rpc: { bindOnIP: 0.0.0.0, grpcPort: 7233, httpPort: 7243 } }
   @internal_services@
+@archival@
 clusterMetadata:
   enableGlobalNamespace: true
   failoverVersionIncrement: @increment@

@@ -19,6 +19,7 @@ server:
       currentClusterName: "@name@"
       clusterInformation:
         "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:7233" }
+  @archival@
   tls:
     frontend: { secretName: @name@-frontend-tls, requireClientAuth: true, revocationList: true }
     peer: { secretName: @name@-peer-tls, revocationList: true }

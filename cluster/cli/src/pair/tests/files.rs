@@ -71,6 +71,25 @@ fn a_second_run_changes_nothing_and_only_the_owner_reads_keys() {
 }
 
 #[test]
+fn a_backup_storage_is_added_to_both_sites_and_survives_a_rewrite_of_the_description() {
+    let dir = pair();
+    let text = format!(
+        "{}\n[backups]\nstorage = \"gs://backups\"\n",
+        described(&[ONE_HOST])
+    );
+    let description = Description::parse(&text).unwrap();
+    assert_eq!(
+        Description::parse(&description.to_string()).unwrap(),
+        description
+    );
+    update(dir.path(), &description).unwrap();
+    let history = r#"history: { state: enabled, allowedRoots: ["gs://backups"], provider: { gstorage: {} } }"#;
+    for config in [CONFIG, "east/meridian.yaml"] {
+        assert!(read(dir.path(), config).contains(history), "{config}");
+    }
+}
+
+#[test]
 fn edits_survive_a_change_of_other_lines() {
     let dir = pair();
     let edited = read(dir.path(), CONFIG) + "log: { level: warn }\n";
