@@ -62,6 +62,13 @@ impl Shard {
         self.with_log(|log| log.awaits_backup(key))
     }
 
+    pub(crate) fn is_backed_up_here(&self, id: &NamespaceId) -> bool {
+        let deps = &self.0.host.deps;
+        let namespace = deps.registry.by_id(id);
+        namespace
+            .is_some_and(|n| n.backup().is_some() && n.is_active_in(&deps.clusters.current_name()))
+    }
+
     /// Starts a watch for [`Self::changed_runs`] that already holds the namespace's changes after
     /// a position in the log. Returns the number of changed runs, and by how much the number of runs
     /// changed.

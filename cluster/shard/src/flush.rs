@@ -136,8 +136,9 @@ impl Shard {
         let (flushed_at, flushed_end) = *self.0.last_flush.lock();
         let end = *self.0.queues.watermark().borrow();
         let (keeps_rows, is_new_log) = {
-            let mut state = self.0.queues.state.lock();
-            let keeps_rows = state.change_log.expire_readers(Instant::now().into_std());
+            let (mut state, now) = (self.0.queues.state.lock(), Instant::now().into_std());
+            (state.change_log).expire_backups(|id| self.is_backed_up_here(id), now);
+            let keeps_rows = state.change_log.expire_readers(now);
             (
                 keeps_rows,
                 state.change_log.is_in_use(!remotes.is_empty()) && state.has_unstored_log_id(),

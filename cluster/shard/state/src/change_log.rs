@@ -32,6 +32,9 @@ use lineage::Lineage;
 const KEEPS_ROWS_FOR: Duration = Duration::from_secs(300);
 /// A reader that has not read for this long no longer keeps entries in memory.
 const EXPIRES_AFTER: Duration = Duration::from_secs(600);
+/// The same for a backup that has stopped in this cluster. A running one reads much more often.
+const STOPPED_BACKUP_EXPIRES_AFTER: Duration = Duration::from_secs(30);
+const BACKUP_PREFIX: &str = "backup/";
 /// An entry is read once its run has not changed for this long, so that a short workflow is
 /// compared only once.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
@@ -80,7 +83,7 @@ pub struct LogPage {
 
 /// Returns the name under which a namespace's backup reads the log.
 pub fn backup_reader(namespace_id: &NamespaceId) -> ClusterName {
-    ClusterName::new(format!("backup/{namespace_id}"))
+    ClusterName::new(format!("{BACKUP_PREFIX}{namespace_id}"))
 }
 
 /// The changed runs of a shard, in the order of their last change.
@@ -231,6 +234,17 @@ impl ChangeLog {
             self.entries = Entries::after(self.last);
         }
         self.is_stored && self.needed_after() < self.last
+    }
+
+    /// Drops the readers of backups that no longer run in this cluster. Each new owner inherits them
+    /// with a new timeout, so they would keep their rows for as long as the shard keeps moving.
+    pub fn expire_backups(&mut self, is_running: impl Fn(&NamespaceId) -> bool, now: Instant) {
+        self.readers.retain(|name, reader| {
+            // This host may not know yet that the backup has started.
+            now < reader.last_read + STOPPED_BACKUP_EXPIRES_AFTER
+                || (name.as_str().strip_prefix(BACKUP_PREFIX))
+                    .is_none_or(|id| is_running(&NamespaceId::new(id)))
+        });
     }
 
     /// Returns the state to store with the next trim of the outbox. A log that is not in use stores

@@ -2,7 +2,7 @@ use std::time::{Duration, Instant};
 
 use cluster_shard_state::{
     AckLevels, ChangeLog, ChangeSource, LogPage, LogPosition, LogRead, RunChange, RunCount,
-    StoredChange, StoredLog,
+    StoredChange, StoredLog, backup_reader,
 };
 use proto_ids::{RunKey, TaskId};
 
@@ -391,4 +391,26 @@ fn received_changes_are_read_only_on_request_and_hide_no_local_change() {
     log.read.recheck_received = false;
     log.receive("rechecked", "east", 7);
     assert_eq!(log.runs(10), ["rechecked"]);
+}
+
+#[test]
+fn a_backup_that_has_stopped_here_keeps_no_rows_although_the_shard_keeps_moving() {
+    for (is_running, rows) in [(true, 1), (false, 0)] {
+        let mut log = Fixture::new(100);
+        let backup = LogRead {
+            cluster: backup_reader(&"ns".into()),
+            ..log.read.clone()
+        };
+        log.log.read(&backup, log.at(0));
+        log.change("a", 0);
+        log.flush(0);
+        for second in [200, 400] {
+            log.crash(second);
+            log.read(second + 20);
+            log.read(second + 40);
+            log.log.expire_backups(|_| is_running, log.at(second + 40));
+            log.flush(second + 40);
+        }
+        assert_eq!(log.database.outbox.len(), rows);
+    }
 }
