@@ -33,6 +33,9 @@ use crate::{
 /// One workflow id.
 pub(crate) struct Entry {
     pub(crate) key: WorkflowKey,
+    /// Whether its namespace was a restore or a rehearsal when it was created. A copy writes all its
+    /// runs and then leaves them, so they must neither fill the cache nor displace those in use.
+    is_cold: bool,
     epoch: AtomicU64,
     cached: Arc<AsyncMutex<Cached>>,
     used: AtomicBool,
@@ -44,7 +47,7 @@ pub(crate) struct Entry {
 /// Why an entry is evicted before the cache is full.
 #[derive(Clone, Copy)]
 pub(crate) enum Inactive {
-    /// All its loaded runs are closed, or it is [cold](Cached::is_cold).
+    /// All its loaded runs are closed, or it belongs to a copy that has not been resumed.
     Closed = 1,
     /// It has no run and no pointer, usually because the workflow was deleted.
     Empty = 2,
@@ -59,8 +62,6 @@ pub(crate) struct Cached {
     pub(crate) last: Option<Arc<Ticket>>,
     /// State in memory is invalid: it is dropped once the last write has ended.
     pub(crate) reload: bool,
-    /// The last holder of the lock expects no further use, although a run may be open.
-    pub(crate) is_cold: bool,
     /// The current pointer; the outer `None` means not loaded.
     pub(crate) current: Option<Option<CurrentRecord>>,
     /// Loaded runs.
@@ -137,7 +138,7 @@ impl Cached {
             return (!has_pointer).then_some(Inactive::Empty);
         }
         let is_open = self.runs.iter().any(|run| run.mutable_state.is_running());
-        (self.is_cold || !is_open).then_some(Inactive::Closed)
+        (!is_open).then_some(Inactive::Closed)
     }
 }
 
@@ -153,9 +154,11 @@ impl Slot {
 }
 
 impl Entry {
-    fn new(key: WorkflowKey) -> Self {
+    fn new(host: &Host, key: WorkflowKey) -> Self {
+        let namespace = host.deps.registry.by_id(&key.namespace_id);
         Self {
             key,
+            is_cold: namespace.is_some_and(|namespace| namespace.is_inert_copy()),
             epoch: AtomicU64::new(1),
             cached: Arc::new(AsyncMutex::new(Cached {
                 epoch: 1,
@@ -182,7 +185,7 @@ impl Entry {
             self.bytes.swap(bytes, Ordering::Relaxed),
             bytes,
         );
-        let inactive = cached.inactive();
+        let inactive = (cached.inactive()).or(self.is_cold.then_some(Inactive::Closed));
         let state = inactive.map_or(0, |inactive| inactive as u8);
         let before = self.inactive.swap(state, Ordering::Relaxed);
         inactive.filter(|_| state != before)
@@ -237,7 +240,7 @@ impl Cache {
             found.used.store(true, Ordering::Relaxed);
             return found.clone();
         }
-        let made = Arc::new(Entry::new(key.clone()));
+        let made = Arc::new(Entry::new(host, key.clone()));
         entries.by_key.insert(key, made.clone());
         entries.clock.push_back(Arc::downgrade(&made));
         entries.compact();

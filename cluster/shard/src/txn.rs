@@ -192,12 +192,6 @@ impl Txn {
         self.invalidated = true;
     }
 
-    /// Lets the cache evict this workflow id as early as a closed one, so that a bulk write neither
-    /// fills the cache nor displaces the workflows in use.
-    pub fn mark_cold(&mut self) {
-        self.locked.cached.is_cold = true;
-    }
-
     /// Stages a decision made on a loaded run: events on its current branch, its changed parts, tasks, and
     /// the run that continues it, which becomes current.
     pub fn put(&mut self, run_id: &RunId, transition: Transition) -> Result<Reply, ShardError> {

@@ -46,7 +46,6 @@ pub(super) async fn fill<T>(
         if !txn.namespace().is_filling() || txn.namespace().is_deleted() {
             return Err(CopyError::NotFilling);
         }
-        txn.mark_cold();
         let changed = change(txn).await;
         if changed.is_err() {
             txn.invalidate();

@@ -49,7 +49,6 @@ impl Locked {
             since: Instant::now(),
             absent: None,
         };
-        locked.cached.is_cold = false;
         locked.refresh().await;
         shard.check()?;
         Ok(locked)

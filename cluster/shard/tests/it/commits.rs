@@ -6,6 +6,7 @@ use cluster_core::{Durability, Refusal, Transition, component::signal::Signal};
 use cluster_runtime::Clock;
 use cluster_shard::{ReadError, ShardError, TxnError, UpdateError};
 use futures::future::join_all;
+use namespaces::{CopyPurpose, CopySource, CopyStage, NamespaceCopy};
 use proto_ids::{EventId, NamespaceId, RunKey, Timestamp, WorkflowId};
 use schema_conformance::faults::Fault;
 use tokio::sync::oneshot;
@@ -425,34 +426,37 @@ async fn closed_runs_leave_the_cache_first() {
 }
 
 #[tokio::test]
-async fn open_runs_that_are_marked_cold_do_not_fill_the_cache() {
-    let mut options = quick();
-    options.shard_count = 1;
-    let world = World::with(options, namespace(), false);
-    let is_loaded_again = async |id: &str| {
+async fn the_open_runs_of_a_paused_copy_do_not_fill_the_cache() {
+    let paused = NamespaceCopy {
+        source: CopySource {
+            namespace_id: "original".into(),
+            name: "original".into(),
+            backup_uri: None,
+        },
+        time: Timestamp::ZERO,
+        purpose: CopyPurpose::Restore,
+        stage: CopyStage::Filled,
+    };
+    for (copy, is_evicted) in [(None, false), (Some(paused), true)] {
+        let mut options = quick();
+        options.shard_count = 1;
+        let namespace = namespaces::Namespace {
+            copy,
+            ..namespace()
+        };
+        let world = World::with(options, namespace, false);
+        for n in 0..700 {
+            world.start(&format!("w{n}")).await.unwrap();
+        }
         let loads = || {
             let text = world.metrics.text();
             let mut lines = text.lines().map(str::to_owned);
             lines.find(|line| line.starts_with("meridian_workflow_loads_total"))
         };
         let before = loads();
-        world.signals(id).await;
-        loads() != before
-    };
-    world.start("in use").await.unwrap();
-    for n in 0..700 {
-        let run = RunKey::new(NS, format!("w{n}"), "");
-        world.start(run.workflow_id.as_str()).await.unwrap();
-        let mark = async |txn: &mut cluster_shard::Txn| {
-            txn.mark_cold();
-            Ok::<_, ShardError>(())
-        };
-        let shard = world.shard(run.workflow_id.as_str()).await;
-        let marked = shard.replicate(&run.namespace_id, &run.workflow_id, mark);
-        marked.await.unwrap();
+        world.signals("w0").await;
+        assert_eq!(loads() != before, is_evicted);
     }
-    assert!(!is_loaded_again("in use").await);
-    assert!(is_loaded_again("w0").await);
 }
 
 /// No shard reaches its own limit.
