@@ -95,9 +95,6 @@ impl Followers for Shard {
 
     fn write_committed(&self, proof: &Committed, runs: &[RunWrite]) {
         for run in runs {
-            if run.is_change() {
-                self.0.changes.note(proof, &run.key);
-            }
             if let Some(progress) = &run.progress {
                 self.0.write_stats.committed(run, progress);
                 self.0.watchers.notify(proof, &run.key, progress);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_shard_state::{ChangeLog, LogPage, LogPosition, LogRead, RunCount};
+use cluster_shard_state::{ChangeLog, ChangedRuns, LogPage, LogPosition, LogRead, RunCount};
 use proto_ids::{
     FormatLevel, NamespaceId, RunKey, TaskId,
     mutant::{self, Mutant},
@@ -82,15 +82,31 @@ impl Shard {
     ) -> Option<(usize, RunCount)> {
         let loaded = self.0.change_log_loaded.cancelled();
         tokio::time::timeout(LOAD_TIMEOUT, loaded).await.ok()?;
-        // A commit reaches the log before the watches, so no change falls between them.
-        self.0.changes.update(|watches| {
-            self.with_log(|log| {
-                let (runs, count) = log.changes_after(namespace_id, after)?;
-                let now = Instant::now().into_std();
-                let is_started = watches.begin_with(namespace_id, watch, &runs, now);
-                is_started.then_some((runs.len(), count))
-            })
-        })
+        self.with_log(|log| log.resume_watch(namespace_id, watch, after, Instant::now().into_std()))
+    }
+
+    /// Returns the runs of the namespace whose commits became durable after a position. The first call
+    /// of a watch only begins it.
+    pub fn changed_runs(
+        &self,
+        namespace_id: &NamespaceId,
+        watch: &str,
+        after: u64,
+        limit: usize,
+    ) -> ChangedRuns {
+        let now = Instant::now().into_std();
+        self.with_log(|log| log.read_watch(namespace_id, watch, after, limit.max(1), now))
+    }
+
+    /// Whether the watch exists, and [`Self::changed_runs`] would return no run.
+    pub fn is_unchanged(&self, namespace_id: &NamespaceId, watch: &str, after: u64) -> bool {
+        self.with_log(|log| log.is_unchanged(namespace_id, watch, after, Instant::now().into_std()))
+    }
+
+    /// Ends a watch. Returns when it began, if it has lasted until now.
+    pub fn changed_runs_end(&self, watch: &str) -> Option<Instant> {
+        self.with_log(|log| log.end_watch(watch))
+            .map(Instant::from_std)
     }
 
     /// A random id that changes with each owner, and whenever the shard may have lost runs.

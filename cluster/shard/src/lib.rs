@@ -26,7 +26,6 @@ mod barriers;
 mod branches;
 mod cache;
 mod change_log;
-mod changes;
 mod checksum;
 mod collected;
 mod commit;

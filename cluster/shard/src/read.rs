@@ -1,10 +1,10 @@
 //! Reads of a shard: of runs, current pointers, and of what changed. What was read is durable when it is returned.
 
 use cluster_core::MutableState;
-use cluster_shard_state::{ChangedRuns, RunProgress};
+use cluster_shard_state::RunProgress;
 use proto_ids::{NamespaceId, RunKey, WorkflowId};
 use schema_store::execution::CurrentRecord;
-use tokio::{sync::watch, time::Instant};
+use tokio::sync::watch;
 
 use crate::{
     commit::Pending,
@@ -117,29 +117,5 @@ impl Shard {
             .execution
             .run_list(self.id(), after, limit)
             .await?)
-    }
-
-    /// Runs of the namespace whose commits became durable after the look numbered `after`. The first call of a
-    /// watch only begins it.
-    pub fn changed_runs(
-        &self,
-        namespace_id: &NamespaceId,
-        watch: &str,
-        after: u64,
-        limit: usize,
-    ) -> ChangedRuns {
-        self.0
-            .changes
-            .since(namespace_id, watch, after, limit.max(1))
-    }
-
-    /// Whether the watch exists, and [`Self::changed_runs`] would return no run.
-    pub fn is_unchanged(&self, namespace_id: &NamespaceId, watch: &str, after: u64) -> bool {
-        self.0.changes.is_unchanged(namespace_id, watch, after)
-    }
-
-    /// No watcher asks for these changes any more. When the watch began, if it lasted until now.
-    pub fn changed_runs_end(&self, watch: &str) -> Option<Instant> {
-        self.0.changes.end(watch)
     }
 }

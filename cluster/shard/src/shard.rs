@@ -23,7 +23,6 @@ use tokio::time::Instant;
 use crate::{
     armed_timeouts::ArmedTimeouts,
     cache::{Cache, Entry},
-    changes::Changes,
     commit::Lane,
     confirmation::{ConfirmationGate, Reveals},
     damaged_runs::DamagedRuns,
@@ -63,7 +62,6 @@ pub(crate) struct ShardInner {
     pub(crate) wait_list: Opaque<Mutex<WaitList<Executable>>>,
     pub(crate) timeouts: ArmedTimeouts,
     pub(crate) watchers: Watchers,
-    pub(crate) changes: Changes,
     /// Cancelled when the change log has the earlier owners' entries.
     pub(crate) change_log_loaded: CancellationToken,
     pub(crate) write_stats: WriteStats,
@@ -134,7 +132,6 @@ impl Shard {
                 timeouts: ArmedTimeouts::default(),
                 wait_list: Opaque::new(Mutex::default()),
                 watchers: Watchers::default(),
-                changes: Changes::default(),
                 change_log_loaded: CancellationToken::new(),
                 write_stats: WriteStats::default(),
                 tombstones: Default::default(),

@@ -104,6 +104,7 @@ impl ReplicationHost {
             .await?;
         Some(ListChangedRunsResponse {
             began: true,
+            through: after.position.cast_signed(),
             more: changed > 0,
             sent_again_per_second: self.sent_again.per_second(shard.id(), &id),
             resumed: Some(RunCountChange {

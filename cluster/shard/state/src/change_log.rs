@@ -1,4 +1,4 @@
-//! The log of a shard's changed runs, from which the standing verification and backups read.
+//! The log of a shard's changed runs, from which the verification and backups read.
 //!
 //! The log is served from memory, and stored in the outbox: each commit that changes a run marks its
 //! outbox row, and marked rows are kept until every reader has stored a later position. A new owner
@@ -20,13 +20,16 @@ use crate::ownership::range_end;
 mod entries;
 mod lineage;
 mod stored;
+mod watches;
 
 pub use entries::{ChangeSource, RunChange, RunCount};
 pub use lineage::LogPosition;
 pub use stored::{StoredChange, StoredLog};
+pub use watches::ChangedRuns;
 
 use entries::{DEFER_MAX, Entries};
 use lineage::Lineage;
+use watches::Watches;
 
 /// A reader that has not read for this long no longer keeps rows in the outbox.
 const KEEPS_ROWS_FOR: Duration = Duration::from_secs(300);
@@ -100,6 +103,7 @@ pub struct ChangeLog {
     entries: Entries,
     capacity: usize,
     readers: BTreeMap<ClusterName, Reader>,
+    watches: Watches,
     /// Whether changes are marked in the outbox. Never reset, because a stored state relies on it.
     is_stored: bool,
     /// Every change after this position has a marked row that is not trimmed. Never falls.
@@ -138,6 +142,7 @@ impl ChangeLog {
             entries: Entries::after(last),
             capacity: CAPACITY_UNTIL_READ,
             readers: BTreeMap::new(),
+            watches: Watches::default(),
             is_stored: stored.is_some(),
             complete_after: last,
             loading: None,
@@ -216,7 +221,7 @@ impl ChangeLog {
     pub fn append(&mut self, position: u64, key: &RunKey, change: RunChange, now: Instant) {
         self.last = position;
         self.expire_readers(now);
-        if !self.readers.is_empty() {
+        if self.is_read() {
             self.entries.append(position, key, change, now);
             self.entries.limit(self.capacity);
         }
@@ -230,7 +235,10 @@ impl ChangeLog {
             }
             now < reader.last_read + EXPIRES_AFTER
         });
-        if self.readers.is_empty() {
+        if self.watches.sweep(now) {
+            self.trim(now);
+        }
+        if !self.is_read() {
             self.entries = Entries::after(self.last);
         }
         self.is_stored && self.needed_after() < self.last
@@ -336,9 +344,19 @@ impl ChangeLog {
             reader.stored = read.stored.position.min(read.after.position);
         }
         let page = self.page(read, now);
-        let stored = self.readers.values().map(|reader| reader.stored).min();
-        self.entries.trim(stored.unwrap_or(self.last), now);
+        self.trim(now);
         Some(page)
+    }
+
+    fn is_read(&self) -> bool {
+        !self.readers.is_empty() || !self.watches.is_empty()
+    }
+
+    /// Drops the entries that no reader and no watch needs.
+    fn trim(&mut self, now: Instant) {
+        let stored = self.readers.values().map(|reader| reader.stored);
+        let needed_after = stored.chain(self.watches.positions()).min();
+        self.entries.trim(needed_after.unwrap_or(self.last), now);
     }
 
     fn page(&mut self, read: &LogRead, now: Instant) -> LogPage {

@@ -11,7 +11,6 @@
 mod ack_levels;
 mod attempts;
 mod change_log;
-mod changes;
 mod confirmations;
 mod event_cache;
 mod headroom;
@@ -33,10 +32,9 @@ mod write;
 pub use ack_levels::AckLevels;
 pub use attempts::{Attempts, FIRST_PAUSE};
 pub use change_log::{
-    ChangeLog, ChangeSource, LogPage, LogPosition, LogRead, RunChange, RunCount, StoredChange,
-    StoredLog, backup_reader,
+    ChangeLog, ChangeSource, ChangedRuns, LogPage, LogPosition, LogRead, RunChange, RunCount,
+    StoredChange, StoredLog, backup_reader,
 };
-pub use changes::{ChangedRuns, Changes};
 pub use confirmations::{Awaited, Confirmation, Confirmations};
 pub use event_cache::{Budget, EventCache, HistoryBatch};
 pub use headroom::Headroom;

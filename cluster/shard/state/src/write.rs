@@ -73,7 +73,7 @@ pub struct RunProgress {
 
 impl RunWrite {
     /// Whether the run, its history or its place changes: a task that only moves to another row changes nothing.
-    pub fn is_change(&self) -> bool {
+    fn is_change(&self) -> bool {
         !matches!(self.row, RowWrite::Keep) || self.current.is_some() || !self.history.is_empty()
     }
 

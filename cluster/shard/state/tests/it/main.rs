@@ -5,7 +5,6 @@ use std::{fmt::Display, path::Path, str::FromStr};
 
 mod attempts;
 mod change_log;
-mod changes;
 mod event_cache;
 mod merge;
 mod ownership;
@@ -16,6 +15,7 @@ mod row_batch;
 mod spill;
 mod timer_heap;
 mod wait_list;
+mod watches;
 
 /// A line of a script that begins with `> `: a name, words, and `key=value` pairs.
 struct Command<'a> {
