@@ -1,142 +1,80 @@
-//! Whether another cluster has everything that this one, usually the active one, has of a namespace. Acknowledgements
-//! cannot tell: a run may never have been sent because the cluster was added late, its tasks may have been
-//! trimmed or set aside as dead letters, or the other side may have lost its disk. So the runs themselves are compared, page
-//! by page; afterwards only those that changed meanwhile are, so that the last look, while writes are held back,
-//! does not grow with the namespace. What is lacking can be sent again on the way ([`Check::repair`]).
+//! A command's request to verify one namespace up to now: does another cluster have every write of
+//! this one?
+//!
+//! Acknowledgements cannot tell. A run may never have been sent because the cluster was added late, its
+//! tasks may have been trimmed or dead-lettered, or the other cluster may have lost its disk.
+//!
+//! A [`Check`] runs a verifier of its own, so that a switchover needs no worker host. It starts from
+//! the standing verification's result, and follows the change logs through a watch. The last
+//! comparison, while writes are paused, therefore does not grow with the namespace.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::Random;
 use namespaces::Namespace;
-use proto_ids::{
-    ClusterName,
-    mutant::{self, Mutant},
-};
-use proto_messages::{
-    meridian::record::v1::VerificationPass, temporal::api::common::v1::WorkflowExecution,
-};
+use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::{
-    ComparedRun, RunDifference, RunStanding, run_difference::Kind,
+    CompareRunsResponse, Completeness, run_difference::Kind,
 };
-use replication_peer::{
-    comparison::{PAGE, Peer},
-    remotes::Remotes,
+use replication_peer::{comparison::PAGE, remotes::Remotes};
+use tokio::time::{Instant, sleep};
+
+use self::watch::Watch;
+use crate::{
+    basis::Basis,
+    driver::Driver,
+    key::key_of,
+    replicas::Replicas,
+    results::kind_name,
+    verifier::{NamespaceState, Reread, Verifier},
 };
-use tokio::time::Instant;
-use tonic::Status;
 
-use crate::{basis::Basis, scan};
-
-mod batch;
-mod calls;
-mod delivery;
-mod key;
-mod owners;
+mod baseline;
+mod pause;
 mod repair;
-mod resume;
 mod summary;
-mod told;
+mod watch;
 
-pub(crate) use key::{Key, execution_of, key_of};
+pub use baseline::Purpose;
+pub use pause::Complete;
 pub use repair::{Repaired, Runs};
-pub use resume::Purpose;
-pub(crate) use summary::closed;
 pub use summary::{is_complete, names};
 
-/// How long writes from before a comparison may be on their way.
-const ON_ITS_WAY: Duration = Duration::from_secs(5);
-/// Pause between two looks at writes that are on their way.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// Changed runs that may be left for the last look.
-const LEFT_MAX: usize = 100;
-/// Looks at what changed before writes are held back.
-const CATCH_UP_ROUNDS: usize = 10;
-/// Runs that are lacking and kept to be looked at again; more are counted.
-const OPEN_MAX: usize = 10_000;
-/// Differences that are reported one by one.
-pub(crate) const TOLD_MAX: usize = 100;
+pub use crate::error::ComparisonError;
 
-/// The reason why a comparison has no result.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ComparisonError {
-    /// The peer does not offer the comparison, or cannot be reached.
-    #[error("{0}")]
-    Unknown(String),
-    /// The comparison has to begin anew.
-    #[error("{0}")]
-    Interrupted(String),
-    /// The peer runs on an old copy of its store, and is refused.
-    #[error("{0}")]
-    OldCopy(String),
-}
+/// How long a write from before a comparison may be in flight.
+const IN_FLIGHT_MAX: Duration = Duration::from_secs(5);
+/// The shortest pause between two comparisons of the runs that are in flight.
+const RECHECK_PAUSE: Duration = Duration::from_millis(50);
+/// How often a scan before a switchover reads the changes, so that the logs do not overflow.
+const FOLLOW_EVERY: Duration = Duration::from_secs(5);
 
-/// A run that the target was not found to have.
-struct Open {
-    standing: RunStanding,
-    difference: RunDifference,
-}
-
-/// The result of reading one shard.
-#[derive(Default)]
-struct Look {
-    through: i64,
-    runs: Vec<RunStanding>,
-}
-
-/// A comparison of one namespace with one cluster, under way.
+/// A comparison of one namespace with one cluster. After an error, only its findings may be read.
 pub struct Check {
-    shards: ReplicationClient,
-    peer: Peer,
-    /// The name under which shards keep what changes.
-    watch: String,
-    /// Up to where changes were looked at, by shard.
-    seen: BTreeMap<i32, i64>,
-    checked: u64,
-    checked_closed: i64,
-    open: BTreeMap<Key, Open>,
-    /// The capacity of `open`.
-    open_max: usize,
-    /// Further runs it was not found to have.
-    more_open: usize,
-    /// The closed runs among those.
-    more_closed: i64,
-    /// Runs with buffered events, and how many.
-    buffered: BTreeMap<Key, i32>,
-    dead_letters: i64,
-    dead_letter_runs: Vec<WorkflowExecution>,
-    /// Whether all runs were compared.
-    compared: bool,
-    /// Whether it yields to clients.
-    is_background: bool,
-    /// Whether the target said at the beginning that it is partial.
-    is_partial: bool,
-    /// Describes a database rollback from which the target has not recovered; empty if none.
-    target_recovery: String,
-    /// Whether this cluster is partial and cannot vouch for the target.
-    is_partial_here: bool,
-    /// Whether it started from the stored verification result.
-    is_resumed: bool,
-    /// The runs that the target itself has found damaged.
-    damaged_in_target: Vec<RunDifference>,
-    /// The instances of the target's shards whose responses are accepted.
-    basis: Basis,
+    driver: Driver,
+    replicas: Replicas,
+    watch: Watch,
+    /// The target's state when the comparison began.
+    remote: CompareRunsResponse,
+    coverage: Coverage,
+    /// Whether this cluster may declare a partial target complete.
+    can_vouch: bool,
     has_repeated_deletions: bool,
-    sent_again_per_second: f64,
 }
 
-/// Says that the target had every run at a moment when none could change. Only [`Check::wait_until_complete`] makes one.
-#[derive(Debug)]
-pub struct Complete {
-    /// Runs that had to be waited for.
-    pub waited_for: usize,
+/// Which runs have been compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Coverage {
+    Unfinished,
+    All,
+    /// Those that the stored result does not cover. It estimates the size of the namespace, unless
+    /// it covers no shard.
+    SinceStored(Option<Runs>),
 }
 
 impl Check {
-    /// Compares the namespace here with the namespace in `to`; nothing happens yet.
+    /// Prepares a comparison of the namespace with its replica in `to`.
     pub fn new(
         shards: ReplicationClient,
         remotes: Remotes,
@@ -145,273 +83,177 @@ impl Check {
         random: &Random,
     ) -> Self {
         let can_vouch = namespace.can_vouch_for(&remotes.clusters().current_name(), &to);
+        let (shared, shard_count) = (Arc::new(namespace.clone()), shards.shard_count());
+        let driver = Driver {
+            verifier: Verifier::for_request(shared, to, shard_count, Instant::now()),
+            shards: shards.clone(),
+            remotes,
+        };
         Self {
-            shards,
-            peer: Peer {
-                remotes,
-                cluster: to,
-                namespace: namespace.name.clone(),
-                namespace_id: namespace.id.clone(),
-            },
-            watch: random.uuid().to_string(),
-            seen: BTreeMap::new(),
-            checked: 0,
-            checked_closed: 0,
-            open: BTreeMap::new(),
-            open_max: OPEN_MAX,
-            more_open: 0,
-            more_closed: 0,
-            buffered: BTreeMap::new(),
-            dead_letters: 0,
-            dead_letter_runs: Vec::new(),
-            compared: false,
-            is_background: false,
-            is_partial: false,
-            target_recovery: String::new(),
-            is_partial_here: !can_vouch,
-            is_resumed: false,
-            damaged_in_target: Vec::new(),
-            basis: Basis::default(),
+            replicas: driver.replicas(namespace),
+            driver,
+            watch: Watch::new(shards, &namespace.id, random),
+            remote: CompareRunsResponse::default(),
+            coverage: Coverage::Unfinished,
+            can_vouch,
             has_repeated_deletions: false,
-            sent_again_per_second: 0.0,
         }
     }
 
-    /// Compares all runs. Waits a while for tasks that are on their way; `progress` is notified of how many
-    /// were compared.
-    pub async fn all(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
-        self.begin().await?;
-        self.compare_all_shards(progress).await
-    }
-
-    async fn compare_all_shards(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
-        let mut scan = self.watch_all_shards().await?;
-        while self.compare_step(&mut scan).await? {
-            progress(self.checked);
-        }
-        self.wait_for_what_is_on_its_way().await?;
-        self.compared = true;
-        if self.open.is_empty() && self.more_open == 0 {
-            self.tell_filled().await?;
-        }
-        Ok(())
-    }
-
-    /// Compares the next runs of a scan. Returns false if the scan had ended.
-    async fn compare_step(&mut self, scan: &mut VerificationPass) -> Result<bool, ComparisonError> {
-        if scan.shard_ids.is_empty() {
-            return Ok(false);
-        }
-        let listed = scan::step(&self.shards, scan, PAGE, &BTreeSet::new()).await;
-        if let Some(failure) = listed.failure {
-            return Err(here(failure.shard_id, &failure.status));
-        }
-        let keys = listed.keys.into_iter();
-        let keys = keys.filter(|key| key.namespace_id == self.peer.namespace_id.as_str());
-        let keys = Vec::from_iter(keys.map(|key| (key.workflow_id, key.run_id)));
-        let compared = self.compare_keys(&keys, false).await?;
-        for run in compared
-            .iter()
-            .flat_map(|one| &one.run)
-            .filter(|run| !run.gone)
-        {
-            self.checked += 1;
-            self.checked_closed += summary::closed([run]);
-        }
-        self.record(compared);
-        Ok(true)
-    }
-
-    /// Looks again at runs that were found lacking: each either arrives, or goes away here, or is lacking.
-    async fn wait_for_what_is_on_its_way(&mut self) -> Result<(), ComparisonError> {
-        let until = Instant::now() + ON_ITS_WAY;
-        while !self.open.is_empty() && Instant::now() < until {
-            // The more there are, the more a look costs.
-            let pause = LOOK_EVERY * 5 + Duration::from_millis(self.open.len() as u64 / 10);
-            tokio::time::sleep(pause).await;
-            // What was the current run may have been followed by another one since.
-            self.look_again(|difference| difference.kind() == Kind::NotCurrent)
-                .await?;
-            self.compare_open().await?;
-        }
-        self.look_again(|_| true).await
-    }
-
-    /// Reads how runs stand here by now that were found lacking. Those that are gone are lacking no more.
-    async fn look_again(
-        &mut self,
-        is_meant: impl Fn(&RunDifference) -> bool,
-    ) -> Result<(), ComparisonError> {
-        let open = self.open.iter();
-        let meant = open.filter(|(_, open)| is_meant(&open.difference));
-        let keys: Vec<Key> = meant.map(|(key, _)| key.clone()).collect();
-        for run in self.read_runs(&keys, false).await? {
-            let key = key_of(run.execution.as_ref());
-            if run.gone {
-                self.open.remove(&key);
-            } else if let Some(open) = self.open.get_mut(&key) {
-                open.standing = run;
-            }
-        }
-        Ok(())
-    }
-
-    /// Makes the comparison yield to clients.
-    pub(crate) fn in_background(mut self) -> Self {
-        self.is_background = true;
+    /// Makes the comparison fail if a shard of the target responds under an instance id that `basis`
+    /// does not have.
+    #[must_use]
+    pub fn resting_on(mut self, basis: &Basis) -> Self {
+        self.driver.verifier.basis = basis.clone();
         self
     }
 
-    /// Compares what changed since the last look, again and again until little is left for the last one.
-    pub async fn catch_up(&mut self) -> Result<(), ComparisonError> {
-        for _ in 0..CATCH_UP_ROUNDS {
-            if self.changes().await? <= LEFT_MAX && self.open.len() <= LEFT_MAX {
-                return Ok(());
-            }
+    /// Compares all runs, and waits a few seconds for those in flight. `progress` receives the number
+    /// of compared runs.
+    pub async fn all(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
+        self.read_target().await?;
+        self.compare_all(Purpose::Report, progress).await
+    }
+
+    /// Returns what the target is missing.
+    pub fn findings(&self) -> Completeness {
+        let mut found = self.state().report(&self.remote);
+        let scanned = self.driver.verifier.scanned();
+        (found.checked_runs, found.checked_closed_runs) = (scanned.runs, scanned.closed_runs);
+        if let Coverage::SinceStored(Some(size)) = self.coverage {
+            let lacking_open = found.lacking_runs - found.lacking_closed_runs;
+            found.checked_runs = size.all().max(scanned.runs).max(found.lacking_runs);
+            found.checked_closed_runs =
+                (size.closed.min(found.checked_runs - lacking_open)).max(found.lacking_closed_runs);
+        }
+        Completeness {
+            source_cluster: self.driver.remotes.clusters().current_name().to_string(),
+            is_estimate: self.is_resumed(),
+            sent_again_per_second: self.watch.resent_per_second,
+            ..found
+        }
+    }
+
+    /// Whether the comparison started from the stored result.
+    pub fn is_resumed(&self) -> bool {
+        matches!(self.coverage, Coverage::SinceStored(_))
+    }
+
+    /// Describes the database rollback from which the target was recovering when it was compared.
+    pub fn target_recovery(&self) -> Option<&str> {
+        Some(self.remote.rollback.as_str()).filter(|text| !text.is_empty())
+    }
+
+    /// Ends the watch. If all runs were compared and none is missing, the shards learn that.
+    pub async fn end(&self) {
+        let is_complete = self.coverage == Coverage::All && is_complete(&self.findings());
+        let target = &self.driver.verifier.cluster;
+        self.watch.end(is_complete.then_some(target)).await;
+    }
+
+    fn state(&self) -> &NamespaceState {
+        self.driver.verifier.requested()
+    }
+
+    /// Ignores the target's damaged copies of runs that this cluster does not have: the target does not
+    /// need those runs, and no repair could replace them.
+    async fn read_target(&mut self) -> Result<(), ComparisonError> {
+        self.remote = self.replicas.read_remote().await?;
+        let (target, damaged) = (
+            &self.driver.verifier.cluster,
+            &mut self.remote.damaged_copies,
+        );
+        damaged.retain(|f| f.cluster == target.as_str() && f.kind == kind_name(Kind::Damaged));
+        let keys = Vec::from_iter(damaged.iter().map(|f| key_of(f.execution.as_ref())));
+        let runs = self.replicas.read_runs(&keys, false).await?;
+        for gone in runs.iter().filter(|run| run.gone) {
+            damaged.retain(|finding| finding.execution != gone.execution);
         }
         Ok(())
     }
 
-    /// The last look: writes of the namespace are held back on every shard. Buffered events are written to
-    /// history first; then all that changed is compared until the target has it. Tells what is lacking when the
-    /// time is over.
-    pub async fn wait_until_complete(
+    async fn compare_all(
         &mut self,
-        until: Instant,
-    ) -> Result<Complete, ComparisonError> {
-        self.changes_within(until).await?;
-        self.flush(until).await?;
-        let mut waited_for = 0;
-        let mut names = String::new();
-        loop {
-            let changed = match self.changes_within(until).await {
-                // The look that was cut off says less than the one before.
-                Err(ComparisonError::Interrupted(_))
-                    if !names.is_empty() && Instant::now() >= until =>
-                {
-                    let text = format!("{} has not received {names}", self.peer.cluster);
-                    return Err(ComparisonError::Interrupted(text));
-                }
-                changed => changed?,
-            };
-            waited_for = waited_for.max(self.open.len());
-            // Nothing changes any more, no watch was lost, and all of it is there.
-            let lacking = self.open.len() + self.more_open;
-            if changed == 0 && lacking == 0 && self.buffered.is_empty() {
-                return Ok(Complete { waited_for });
-            }
-            names = match lacking {
-                0 if self.buffered.is_empty() => String::new(),
-                _ => self.names(),
-            };
-            if Instant::now() + LOOK_EVERY >= until {
-                let text = match names.is_empty() {
-                    true => {
-                        format!("workflows kept changing during the write pause: {changed}")
-                    }
-                    false => format!("{} has not received {names}", self.peer.cluster),
-                };
-                return Err(ComparisonError::Interrupted(text));
-            }
-            if changed == 0 {
-                tokio::time::sleep(LOOK_EVERY).await;
-            }
+        purpose: Purpose,
+        progress: impl Fn(u64),
+    ) -> Result<(), ComparisonError> {
+        // The watch begins before the scan, so that no change falls behind a cursor.
+        self.watch.begin().await?;
+        self.scan(self.all_shards(), purpose, progress).await?;
+        self.await_in_flight().await?;
+        self.coverage = Coverage::All;
+        if self.state().lacking() == 0 {
+            self.report_filled().await?;
         }
-    }
-
-    async fn changes_within(&mut self, until: Instant) -> Result<usize, ComparisonError> {
-        let to = self.peer.cluster.clone();
-        let looked = tokio::time::timeout_at(until, self.changes()).await;
-        looked.map_err(|_| {
-            ComparisonError::Interrupted(format!("the comparison with cluster {to} timed out"))
-        })?
-    }
-
-    /// Looks at what changed, and again at what was lacking. Returns how many runs changed.
-    async fn changes(&mut self) -> Result<usize, ComparisonError> {
-        let looks = self.changed_shards().await?;
-        let mut runs = Vec::new();
-        for (shard, look) in looks {
-            self.seen.insert(shard, look.through);
-            runs.extend(look.runs);
-        }
-        let changed = runs.len();
-        // They are compared as they are now; what was known of them before is of no use.
-        for run in &runs {
-            self.open.remove(&key_of(run.execution.as_ref()));
-        }
-        self.compare_open().await?;
-        self.take(runs).await?;
-        Ok(changed)
-    }
-
-    /// Compares runs and notes what is lacking of them.
-    async fn take(&mut self, runs: Vec<RunStanding>) -> Result<(), ComparisonError> {
-        let compared = self.compare_states(runs).await?;
-        self.record(compared);
         Ok(())
     }
 
-    fn record(&mut self, compared: Vec<ComparedRun>) {
-        for ComparedRun { run, difference } in compared {
-            let standing = run.unwrap_or_default();
-            let key = key_of(standing.execution.as_ref());
-            match standing.buffered_events {
-                1.. if !mutant::is(Mutant::BufferedNotCounted) => {
-                    self.buffered.insert(key.clone(), standing.buffered_events)
-                }
-                _ => self.buffered.remove(&key),
-            };
-            // An older summary that is compared again would undo the count of buffered events.
-            self.open.remove(&key);
-            let damage = (!standing.damaged.is_empty()).then(|| RunDifference {
-                execution: standing.execution.clone(),
-                kind: Kind::Damaged as i32,
-                detail: format!(
-                    "the active cluster cannot read the run: {}",
-                    standing.damaged
-                ),
-                ..Default::default()
-            });
-            if let Some(difference) = damage.or(difference) {
-                self.note(
-                    key,
-                    Open {
-                        standing,
-                        difference,
-                    },
-                );
+    fn all_shards(&self) -> BTreeSet<i32> {
+        (1..=self.driver.verifier.shard_count).collect()
+    }
+
+    async fn scan(
+        &mut self,
+        shard_ids: BTreeSet<i32>,
+        purpose: Purpose,
+        progress: impl Fn(u64),
+    ) -> Result<(), ComparisonError> {
+        self.driver.verifier.scan(shard_ids);
+        let mut followed_at = Instant::now();
+        while let Some(page) = self.driver.verifier.next_scanned(PAGE) {
+            self.driver.execute(vec![page]).await?;
+            progress(self.driver.verifier.scanned().runs.unsigned_abs());
+            if purpose == Purpose::Switchover && FOLLOW_EVERY <= followed_at.elapsed() {
+                self.compare_changes(|_| ()).await?;
+                followed_at = Instant::now();
             }
         }
+        Ok(())
     }
 
-    fn note(&mut self, key: Key, open: Open) {
-        if self.open.len() < self.open_max {
-            self.open.insert(key, open);
-        } else {
-            self.more_open += 1;
-            self.more_closed += summary::closed([&open.standing]);
+    /// Advances the watch to now, and compares the changed and the pending runs. Returns how many runs
+    /// had changed.
+    async fn compare_changes(&mut self, progress: impl Fn(u64)) -> Result<usize, ComparisonError> {
+        let mut unread = self.watch.changed_shards().await?;
+        let mut changed = 0;
+        loop {
+            let states = self.watch.read(&mut unread).await?;
+            changed += states.len();
+            let verifier = &mut self.driver.verifier;
+            let mut calls = verifier.follow(states);
+            if unread.is_empty() {
+                calls.extend(verifier.recheck_now(Reread::Needed));
+                self.driver.execute(calls).await?;
+                return Ok(changed);
+            }
+            self.driver.execute(calls).await?;
+            progress(changed as u64);
         }
     }
 
-    /// Asks again for what was lacking.
-    async fn compare_open(&mut self) -> Result<(), ComparisonError> {
-        let open = std::mem::take(&mut self.open);
-        let again = open.into_values().map(|open| open.standing).collect();
-        self.take(again).await
+    /// Compares the pending runs until each has arrived or is gone, for a few seconds at most.
+    async fn await_in_flight(&mut self) -> Result<(), ComparisonError> {
+        let until = Instant::now() + IN_FLIGHT_MAX;
+        while let differing @ 1.. = self.state().differing().count() {
+            // The more there are, the more a comparison costs.
+            sleep(RECHECK_PAUSE + Duration::from_millis(differing as u64 / 10)).await;
+            if until <= Instant::now() {
+                return self.recheck(Reread::All).await;
+            }
+            self.recheck(Reread::Needed).await?;
+        }
+        Ok(())
     }
 
-    pub(crate) fn shard_of(&self, workflow_id: &str) -> i32 {
-        let shards = &self.shards;
-        shards
-            .shard_of(self.peer.namespace_id.as_str(), workflow_id)
-            .get()
+    async fn recheck(&mut self, reread: Reread) -> Result<(), ComparisonError> {
+        let calls = self.driver.verifier.recheck_now(reread);
+        self.driver.execute(calls).await
     }
-}
 
-fn here(shard_id: i32, status: &Status) -> ComparisonError {
-    ComparisonError::Interrupted(format!(
-        "cannot read shard {shard_id} of the active cluster: {}",
-        status.message()
-    ))
+    async fn report_filled(&self) -> Result<(), ComparisonError> {
+        if self.remote.is_partial && self.can_vouch {
+            self.replicas.report_filled().await?;
+        }
+        Ok(())
+    }
 }

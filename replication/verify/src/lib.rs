@@ -1,6 +1,9 @@
 //! Checks that another cluster has every run of a namespace, and repairs what differs.
 //!
-//! - [`completeness`]: compares the runs of a namespace with those of a target cluster.
+//! One pure machine (`verifier`) decides what to compare, and one `driver` makes its calls. They serve
+//! both the standing verification and commands.
+//!
+//! - [`completeness`]: a command's request to verify a namespace up to now.
 //! - [`compared`]: runs one comparison for an operator and streams its progress.
 //! - [`lacking`]: the target's side of a comparison.
 //! - [`resync`]: the standing verification, a background job on worker hosts.
@@ -17,12 +20,17 @@
 pub mod basis;
 pub mod compared;
 pub mod completeness;
+mod driver;
+mod error;
+mod key;
 pub mod lacking;
 pub mod progress;
+mod replicas;
 pub mod results;
 pub mod resync;
 mod scan;
 mod settings;
+mod verifier;
 
 /// The live settings of this crate.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[

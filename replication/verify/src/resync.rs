@@ -16,19 +16,11 @@ use proto_ids::ClusterName;
 use tokio::sync::watch;
 
 mod backfill;
-mod backoff;
 mod context;
-mod differences;
-mod lag;
 mod meters;
-mod namespace_check;
-mod passes;
-mod pending;
 mod repairs;
 mod round;
 mod schedule;
-mod settings_diff;
-mod state;
 
 pub use context::ResyncDeps;
 

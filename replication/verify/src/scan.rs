@@ -31,15 +31,13 @@ pub(crate) fn over(shard_ids: impl IntoIterator<Item = i32>) -> VerificationPass
     }
 }
 
-/// Lists the next keys, at most `per_host` from each host, and advances the scan past them.
-pub(crate) async fn step(
+/// Lists the next keys, at most `per_host` from each host.
+pub(crate) async fn list(
     shards: &ReplicationClient,
-    scan: &mut VerificationPass,
+    scan: &VerificationPass,
     per_host: usize,
-    skipped: &BTreeSet<i32>,
 ) -> Listed {
-    let left = scan.shard_ids.iter().rev().copied();
-    let left = Vec::from_iter(left.filter(|id| !skipped.contains(id)));
+    let left = Vec::from_iter(scan.shard_ids.iter().rev().copied());
     let mut reads = Vec::new();
     for shard_ids in shards.group_by_host(left, |id| *id) {
         reads.push(list_host(shards, scan, shard_ids, per_host));
@@ -50,7 +48,12 @@ pub(crate) async fn step(
         all.pages.extend(listed.pages);
         all.failure = all.failure.or(listed.failure);
     }
-    for (shard_id, cursor) in &all.pages {
+    all
+}
+
+/// Advances a scan past the keys that were listed.
+pub(crate) fn advance(scan: &mut VerificationPass, listed: &Listed) {
+    for (shard_id, cursor) in &listed.pages {
         if let Some(cursor) = cursor {
             scan.cursors.insert(*shard_id, cursor.clone());
         } else {
@@ -58,7 +61,6 @@ pub(crate) async fn step(
             scan.shard_ids.retain(|id| id != shard_id);
         }
     }
-    all
 }
 
 async fn list_host(

@@ -1,15 +1,16 @@
-//! Comparing and sending again in one go, for what a cluster lacks by the thousands.
+//! Resends the runs that a request has found missing.
 
 use std::{num::NonZeroU32, time::Duration};
 
-use proto_replication::meridian::replication::v1::run_difference::Kind;
+use replication_peer::comparison::PAGE;
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, PAGE, summary};
+use super::{Check, ComparisonError, Coverage};
+use crate::verifier::{DIFFERING_MAX, Mode, Priority, Reread};
 
-/// Runs that are found lacking before they are sent again.
+/// A backfill resends the missing runs once it has found this many.
 const SEND_AT: usize = 1_000;
-/// Shards forget a comparison of which they hear nothing for ten minutes.
+/// Shards forget a watch that is not read for ten minutes.
 const REMIND_EVERY: Duration = Duration::from_secs(120);
 
 /// Open and closed runs.
@@ -40,77 +41,91 @@ impl Runs {
 }
 
 impl Check {
-    /// Compares all runs, and sends again what is lacking of them; when none was, the target has everything, but for dead letters. At
-    /// most so many runs are sent each second, or twice as many compared, and no more than clients can bear. `progress` is told as it goes.
+    /// Resends the missing runs and returns their number. Skips runs that are unreadable in this
+    /// cluster or damaged in the target.
+    pub async fn send_again(&mut self) -> Result<i64, ComparisonError> {
+        self.resend(0.0).await
+    }
+
+    /// Compares all runs in the background, and resends the missing ones on the way. If none was
+    /// missing, the target has everything but its dead letters. At most `per_second` runs are sent each
+    /// second, and twice as many compared.
     pub async fn repair(
         &mut self,
         per_second: NonZeroU32,
         mut progress: impl FnMut(Repaired) + Send,
     ) -> Result<Repaired, ComparisonError> {
-        self.is_background = true;
-        self.begin().await?;
-        // One step can find a page of missing runs on every host.
-        self.open_max += PAGE * self.shards.shards_by_host().len();
-        let mut scan = self.watch_all_shards().await?;
-        let (mut done, mut goes_on) = (Repaired::default(), true);
+        self.driver.verifier.mode = Mode::Request(Priority::Background);
+        self.replicas = self.replicas.clone().in_background();
+        self.read_target().await?;
+        // The shards only need its start time: they accept the result for what they lost before.
+        self.watch.begin().await?;
+        self.driver.verifier.scan(self.all_shards());
+        let mut done = Repaired::default();
         let (per_second, mut reminded) = (f64::from(per_second.get()), Instant::now());
-        while goes_on {
-            let (began, compared) = (Instant::now(), self.checked);
-            goes_on = self.compare_step(&mut scan).await?;
-            if self.open.len() >= SEND_AT || !goes_on {
-                self.send_lacking(per_second, &mut done).await?;
+        while let Some(page) = self.driver.verifier.next_scanned(self.backfill_page()) {
+            let began = Instant::now();
+            self.driver.execute(vec![page]).await?;
+            if SEND_AT <= self.state().lacking() {
+                self.resend_settled(per_second, &mut done).await?;
             }
+            let scanned = self.driver.verifier.scanned();
+            let takes = (scanned.runs - done.compared.all()) as f64 / (2.0 * per_second);
             done.compared = Runs {
-                open: i64::try_from(self.checked).unwrap_or(i64::MAX) - self.checked_closed,
-                closed: self.checked_closed,
+                open: scanned.runs - scanned.closed_runs,
+                closed: scanned.closed_runs,
             };
             progress(done);
-            if reminded.elapsed() >= REMIND_EVERY {
+            if REMIND_EVERY <= reminded.elapsed() {
                 reminded = Instant::now();
-                self.remind_shards().await?;
+                self.watch.skip_changes().await?;
             }
-            let takes = (self.checked - compared) as f64 / (2.0 * per_second);
             tokio::time::sleep_until(began + Duration::from_secs_f64(takes)).await;
         }
-        self.compared = done.lacking.all() == 0;
-        if self.compared {
-            self.tell_filled().await?;
+        self.resend_settled(per_second, &mut done).await?;
+        progress(done);
+        if done.lacking.all() == 0 {
+            self.coverage = Coverage::All;
+            self.report_filled().await?;
         }
         Ok(done)
     }
 
-    /// Tells the shards that the comparison goes on, and needs nothing of what has changed: the stream brings that.
-    async fn remind_shards(&self) -> Result<(), ComparisonError> {
-        for shard_id in self.seen.keys() {
-            self.changed_page(*shard_id, i64::MAX).await?;
-        }
-        Ok(())
+    /// The runs to list from each host. All of them may be missing, and must fit among the pending runs.
+    fn backfill_page(&self) -> usize {
+        let hosts = self.driver.shards.shards_by_host().len().max(1);
+        ((DIFFERING_MAX - SEND_AT) / hosts).clamp(1, PAGE)
     }
 
-    /// Sends again what is still lacking once the target has acknowledged all that was on its way.
-    async fn send_lacking(
+    /// Resends what is still missing once the target has acknowledged all that was in flight.
+    async fn resend_settled(
         &mut self,
         per_second: f64,
         done: &mut Repaired,
     ) -> Result<(), ComparisonError> {
-        if self.open.is_empty() {
+        if self.state().lacking() == 0 {
             return Ok(());
         }
-        self.wait_until_acknowledged().await?;
-        // Compared as they stood before the wait: of a run that is written all the time the newest events are always on their way.
-        self.look_again(|difference| difference.kind() == Kind::NotCurrent)
-            .await?;
-        self.compare_open().await?;
-        self.look_again(|_| true).await?;
-        if !self.open.is_empty() {
-            done.sent += self.send_again_at(per_second).await?;
+        self.replicas.wait_until_acknowledged().await?;
+        self.recheck(Reread::All).await?;
+        let (all, closed) = (self.state().lacking() as i64, self.state().lacking_closed());
+        if 0 < all {
+            done.sent += self.resend(per_second).await?;
         }
-        let open = std::mem::take(&mut self.open);
-        let all = open.len() + std::mem::take(&mut self.more_open);
-        let closed = summary::closed(open.values().map(|open| &open.standing))
-            + std::mem::take(&mut self.more_closed);
-        done.lacking.open += i64::try_from(all).unwrap_or(i64::MAX) - closed;
+        done.lacking.open += all - closed;
         done.lacking.closed += closed;
+        self.driver.verifier.clear_differing();
         Ok(())
+    }
+
+    /// A rate of 0 means no limit.
+    async fn resend(&mut self, per_second: f64) -> Result<i64, ComparisonError> {
+        // First, since a switchover waits for deletions in flight, and is refused while runs are missing.
+        if !std::mem::replace(&mut self.has_repeated_deletions, true) {
+            self.replicas.repeat_deletions().await?;
+        }
+        self.replicas
+            .resend(&self.state().resendable(), per_second)
+            .await
     }
 }

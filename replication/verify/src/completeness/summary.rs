@@ -1,21 +1,10 @@
 //! Summaries of the result of a comparison.
 
-use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus;
-use proto_replication::meridian::replication::v1::{
-    Completeness, RunStanding, run_difference::Kind,
-};
+use proto_replication::meridian::replication::v1::{Completeness, run_difference::Kind};
 
 /// Whether nothing is lacking, as far as is known, once buffered events have their place in history.
 pub fn is_complete(found: &Completeness) -> bool {
     found.failure().is_none() && found.lacking_runs == 0 && found.dead_letters == 0
-}
-
-/// How many of them are closed.
-pub(crate) fn closed<'a>(runs: impl IntoIterator<Item = &'a RunStanding>) -> i64 {
-    use WorkflowExecutionStatus::{Paused, Running};
-    runs.into_iter()
-        .map(|run| i64::from(!matches!(run.status(), Running | Paused) && run.damaged.is_empty()))
-        .sum()
 }
 
 /// The lacking runs, for people.

@@ -8,46 +8,54 @@ use std::{num::NonZeroU32, sync::Arc, time::Duration};
 use namespaces::Namespace;
 use parking_lot::Mutex;
 use proto_ids::ClusterName;
+use tokio::time::Instant;
 
 use super::{
     context::{Context, ScopedTask},
     meters::Known,
-    state::{ActiveIn, BackfillState, FINDINGS_MAX, NamespaceState, Verifier},
+    schedule::Standing,
 };
 use crate::{
     completeness::Repaired,
     settings::{RUNS_PER_SECOND, cluster_rate},
+    verifier::{ActiveIn, Backoff, FINDINGS_MAX, NamespaceState},
 };
 
 /// The longest pause between two backfills of a namespace.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
-impl Verifier {
+/// The backfills of one namespace.
+#[derive(Default)]
+pub(super) struct Backfill {
+    job: Option<ScopedTask>,
+    pub progress: Arc<Mutex<Known>>,
+    next: Backoff,
+}
+
+impl Standing {
     /// Starts and ends backfills. `needs_resync` is whether any shard has dropped tasks that the
     /// remote cluster did not have.
     pub(super) fn drive_backfills(&mut self, needs_resync: bool) {
         let may_resend = self.context.deps.settings.get(&RUNS_PER_SECOND) > 0;
+        let (verifier, now) = (&mut self.driver.verifier, Instant::now());
         let mut restarted = Vec::new();
-        for (id, state) in &mut self.namespaces {
-            state.collect_backfill();
+        for (id, state) in &mut verifier.namespaces {
+            let backfill = self.backfills.entry(id.clone()).or_default();
+            backfill.collect(state, now);
             let is_needed = match (state.active_in, state.is_remote_partial) {
                 // Only the active cluster can tell when a partial standby is complete.
                 (ActiveIn::Third, true) => false,
                 (_, true) => true,
-                (ActiveIn::Local, false) => needs_resync || state.backfill.has_many_missing,
+                (ActiveIn::Local, false) => needs_resync || state.has_many_missing,
                 // The dropped tasks may be writes from before a failover, which only this cluster has.
                 (ActiveIn::Remote | ActiveIn::Third, false) => needs_resync,
             };
             if is_needed && !state.stored.needs_backfill {
-                state.backfill = BackfillState {
-                    has_many_missing: state.backfill.has_many_missing,
-                    ..BackfillState::default()
-                };
+                *backfill = Backfill::default();
             }
             if is_needed && state.is_started {
                 restarted.push(id.clone());
             }
-            let backfill = &mut state.backfill;
             state.stored.needs_backfill = is_needed || backfill.job.is_some();
             state.stored.backfill_runs = match state.stored.needs_backfill {
                 true => backfill.progress.lock().best().lacking.all(),
@@ -56,43 +64,43 @@ impl Verifier {
             if state.namespace.is_in_planned_handover()
                 || state.active_in == ActiveIn::Third && state.is_remote_partial
             {
-                backfill.job = None;
+                backfill.cancel();
             } else if may_resend
                 && is_needed
                 && state.is_available
                 && state.checked_at.is_some()
                 && backfill.job.is_none()
-                && backfill.next.is_due()
+                && backfill.next.is_due(now)
             {
                 let (context, progress) = (self.context.clone(), backfill.progress.clone());
-                let namespace = state.namespace.clone();
-                let work = run(context, namespace, self.cluster.clone(), progress);
-                backfill.job = Some(
-                    self.context
-                        .spawn(format!("resync-{}-{id}", self.cluster), work),
-                );
+                let (namespace, cluster) = (state.namespace.clone(), &verifier.cluster);
+                let work = run(context, namespace, cluster.clone(), progress);
+                backfill.job = Some(self.context.spawn(format!("resync-{cluster}-{id}"), work));
             }
         }
         for id in restarted {
-            self.restart(&id);
+            verifier.restart(&id);
         }
     }
 }
 
-impl NamespaceState {
-    fn collect_backfill(&mut self) {
-        let backfill = &mut self.backfill;
-        if !backfill.job.as_ref().is_some_and(ScopedTask::is_finished) {
+impl Backfill {
+    pub fn cancel(&mut self) {
+        self.job = None;
+    }
+
+    /// Takes the result of a job that has finished.
+    fn collect(&mut self, state: &mut NamespaceState, now: Instant) {
+        if self.job.take_if(|job| job.is_finished()).is_none() {
             return;
         }
-        backfill.job = None;
-        backfill.next.postpone(PAUSE_MAX);
-        let whole = backfill.progress.lock().whole;
+        self.next.postpone(PAUSE_MAX, now);
+        let whole = self.progress.lock().whole;
         if whole.is_some_and(|whole| whole.lacking.all() < FINDINGS_MAX as i64 / 2) {
-            backfill.has_many_missing = false;
+            state.has_many_missing = false;
         }
         // The backfill may have cleared the remote cluster's partial flag.
-        self.checked_at = None;
+        state.checked_at = None;
     }
 }
 

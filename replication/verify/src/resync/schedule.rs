@@ -1,25 +1,22 @@
 //! The main loop of a verifier: it alternates between rounds and pages of passes, stores the result
 //! and publishes it as metrics.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use proto_ids::{ClusterName, Timestamp};
+use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_messages::meridian::record::v1::{
     VerificationRecord, verification_pass::Kind as PassKind,
 };
 use schema_store::StoreError;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{
-    context::Context,
-    meters::Known,
-    passes::{PassTurns, Step},
-    state::{ActiveIn, NamespaceState, Verifier},
-};
+use super::{backfill::Backfill, context::Context, meters::Known};
 use crate::{
     completeness::{Repaired, Runs},
+    driver::Driver,
     results::CURRENT_WITHIN,
-    settings::ROUND_INTERVAL,
+    settings::{ROUND_INTERVAL, RUNS_PER_SECOND, SCRUB_RUNS_PER_SECOND, cluster_rate},
+    verifier::{ActiveIn, Call, NamespaceState, Rates, Step, Verifier},
 };
 
 /// The longest time between the starts of two rounds.
@@ -28,6 +25,23 @@ const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(30);
 const BACKLOG_PAUSE: Duration = Duration::from_millis(50);
 /// How often a record is written whose only changes are its times and the slow pass's cursor.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
+
+/// The standing verification against one remote cluster. One task owns it, so a stored record never
+/// has a position whose changes are still being compared.
+pub(super) struct Standing {
+    pub context: Arc<Context>,
+    pub driver: Driver,
+    /// The record in the store, and when this task wrote it.
+    pub saved: VerificationRecord,
+    pub saved_at: Option<Instant>,
+    pub backfills: BTreeMap<NamespaceId, Backfill>,
+    /// Chooses the namespace that is named in the request for the remote cluster's progress.
+    pub probe_index: usize,
+    /// Set while the remote cluster is known not to report its progress.
+    pub skip_probes_until: Option<Instant>,
+    /// When runs were replaced during the last minute.
+    pub replacements: Vec<Instant>,
+}
 
 pub(super) async fn verify_forever(context: Arc<Context>, cluster: ClusterName) {
     let deps = &context.deps;
@@ -45,70 +59,109 @@ pub(super) async fn verify_forever(context: Arc<Context>, cluster: ClusterName) 
             }
         }
     };
-    let mut verifier = Verifier::new(context.clone(), cluster, saved);
-    let mut turns = PassTurns::new();
+    let mut standing = Standing::new(context.clone(), cluster.clone(), saved);
     loop {
         let began = Instant::now();
-        let round = verifier.round().await;
+        let round = standing.round().await;
         let error = round
             .as_ref()
             .map_or_else(Some, |round| round.obstacle.as_ref());
-        verifier.record.error = error.map(ToString::to_string).unwrap_or_default();
-        verifier.publish_metrics();
-        if let Err(error) = verifier.save().await {
-            tracing::debug!(remote_cluster = %verifier.cluster, %error, "cannot store the verification record");
+        standing.driver.verifier.record.error = error.map(ToString::to_string).unwrap_or_default();
+        standing.publish_metrics();
+        if let Err(error) = standing.save().await {
+            tracing::debug!(remote_cluster = %cluster, %error, "cannot store the verification record");
         }
         let earliest = Instant::now() + BACKLOG_PAUSE;
         match round {
-            Ok(round) if round.has_backlog => verifier.run_passes(&mut turns, earliest).await,
-            Ok(_) => {
-                verifier
-                    .run_passes(&mut turns, earliest.max(began + interval()))
-                    .await
-            }
+            Ok(round) if round.has_backlog => standing.run_passes(earliest).await,
+            Ok(_) => standing.run_passes(earliest.max(began + interval())).await,
             Err(error) => {
-                tracing::debug!(remote_cluster = %verifier.cluster, %error, "a verification round failed");
+                tracing::debug!(remote_cluster = %cluster, %error, "a verification round failed");
                 sleep(interval()).await;
             }
         }
     }
 }
 
-impl Verifier {
+impl Standing {
+    fn new(context: Arc<Context>, cluster: ClusterName, saved: VerificationRecord) -> Self {
+        let (shards, remotes) = (context.deps.shards.clone(), context.deps.remotes.clone());
+        let verifier = Verifier::new(cluster, shards.shard_count(), saved.clone(), Instant::now());
+        Self {
+            context,
+            driver: Driver {
+                shards,
+                remotes,
+                verifier,
+            },
+            saved,
+            saved_at: None,
+            backfills: BTreeMap::new(),
+            probe_index: 0,
+            skip_probes_until: None,
+            replacements: Vec::new(),
+        }
+    }
+
+    pub(super) async fn execute(&mut self, calls: Vec<Call>) {
+        // The verifier keeps the runs of a failed call pending, and its record has the error.
+        let _ = self.driver.execute(calls).await;
+    }
+
     /// Continues the passes until the next round is due.
-    async fn run_passes(&mut self, turns: &mut PassTurns, until: Instant) {
+    async fn run_passes(&mut self, until: Instant) {
         while Instant::now() < until {
-            match self.step_passes(turns).await {
-                Step::Continue => tokio::task::yield_now().await,
+            let rates = self.rates();
+            match self.driver.verifier.next_step(rates, Instant::now()) {
+                Step::Read(call, turn) => {
+                    self.execute(vec![call]).await;
+                    if self.driver.verifier.end_turn(turn) {
+                        // The next round stores the result.
+                        return;
+                    }
+                    tokio::task::yield_now().await;
+                }
                 Step::WaitUntil(ready) => sleep_until(ready.min(until)).await,
                 Step::Idle => sleep_until(until).await,
-                // The next round stores the result.
-                Step::Finished => return,
             }
         }
     }
 
+    fn rates(&self) -> Rates {
+        let settings = &self.context.deps.settings;
+        let hosts = self.driver.shards.shards_by_host().len();
+        let resends = match cluster_rate(settings, &RUNS_PER_SECOND, hosts) {
+            0 => *RUNS_PER_SECOND.default(),
+            rate => rate,
+        };
+        Rates {
+            fast: 2.0 * f64::from(resends),
+            slow: f64::from(cluster_rate(settings, &SCRUB_RUNS_PER_SECOND, hosts)),
+            hosts,
+        }
+    }
+
     async fn save(&mut self) -> Result<(), StoreError> {
-        let store = &self.context.deps.store;
-        if self.namespaces.is_empty() {
+        let (store, verifier) = (&self.context.deps.store, &self.driver.verifier);
+        if verifier.namespaces.is_empty() {
             if !self.saved.namespaces.is_empty() {
-                store.delete(&self.cluster).await?;
+                store.delete(&verifier.cluster).await?;
                 self.saved = VerificationRecord::default();
             }
             return Ok(());
         }
-        let (mut record, now) = (self.to_record(), self.context.now());
+        let (mut record, now) = (verifier.to_record(), self.context.now());
         record.save_time = now.nanos();
         let is_due = self.saved_at.is_none_or(|at| at.elapsed() >= SAVE_EVERY);
         if !is_due && essentials(&record, now) == essentials(&self.saved, now) {
             return Ok(());
         }
-        store.save(&self.cluster, &record).await?;
+        store.save(&verifier.cluster, &record).await?;
         let has_new_requests = record.last_request_id != self.saved.last_request_id;
         (self.saved, self.saved_at) = (record, Some(Instant::now()));
         if has_new_requests {
             store
-                .delete_requests(&self.cluster, self.saved.last_request_id)
+                .delete_requests(&verifier.cluster, self.saved.last_request_id)
                 .await?;
         }
         Ok(())
@@ -117,7 +170,7 @@ impl Verifier {
     fn publish_metrics(&self) {
         let (meters, cluster, now) = (
             &self.context.meters,
-            self.cluster.as_str(),
+            self.driver.verifier.cluster.as_str(),
             self.context.now(),
         );
         let age = |state: &NamespaceState| match state.stored.verified_time {
@@ -127,7 +180,7 @@ impl Verifier {
         let differing = |state: &NamespaceState| {
             state.findings() as i64 + state.stored.omitted_runs + state.stored.backfill_runs
         };
-        let all = || self.namespaces.values();
+        let all = || self.driver.verifier.namespaces.values();
         let oldest = all().map(age).max().unwrap_or_default();
         meters
             .age
@@ -165,11 +218,14 @@ impl Verifier {
                 so_far: found,
             };
         }
-        let backfill = *state.backfill.progress.lock();
+        let backfill = self.backfills.get(&state.namespace.id);
+        let backfill = backfill
+            .map(|backfill| *backfill.progress.lock())
+            .unwrap_or_default();
         if stored.needs_backfill || backfill.whole.is_some() {
             return backfill;
         }
-        let mut passes = self.record.passes.iter();
+        let mut passes = self.driver.verifier.record.passes.iter();
         if let Some(count) =
             passes.find_map(|pass| pass.namespaces.get(state.namespace.id.as_str()))
         {

@@ -1,72 +1,96 @@
-//! The state of the verification against one remote cluster, and its stored form.
+//! The verifier: a pure machine that decides which runs to compare with a remote cluster, and what
+//! their differences mean. It returns its [`Call`]s and takes their responses, and reads no clock.
+//!
+//! Runs come from the shards' change logs and from *passes* over all runs. A run that differs, or that
+//! could not be compared, is *pending* until a comparison succeeds. The [`Mode`] decides how long that
+//! may take.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use namespaces::Namespace;
-use parking_lot::Mutex;
+use namespaces::{ClusterInfo, Namespace};
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_messages::meridian::record::v1::{
     VerificationNamespace, VerificationRecord, verification_pass::Kind as PassKind,
 };
-use replication_peer::remotes;
 use tokio::time::Instant;
 
-use super::{
+use self::{lag::Lag, passes::PassTurns, pending::PendingRun, settings_diff::SettingsDiff};
+use crate::{basis::Basis, key::Key, results::is_of_databases};
+
+mod backoff;
+mod call;
+mod changes;
+mod differences;
+mod lag;
+mod namespace_check;
+mod passes;
+mod pending;
+mod repairs;
+mod report;
+mod request;
+mod settings_diff;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::{
     backoff::Backoff,
-    context::{Context, ScopedTask},
-    lag::Lag,
-    meters::Known,
-    pending::PendingRun,
-    settings_diff::SettingsDiff,
+    call::{Call, Comparison, Due, Priority, Rechecked, Response, Runs},
+    changes::{Polled, RoundLimits, SilentShards},
+    namespace_check::RemoteNamespace,
+    passes::{Rates, Step},
+    pending::Difference,
+    repairs::{Budget, Repairs},
+    request::{DIFFERING_MAX, Reread},
 };
-use crate::{basis::Basis, completeness::Key, results::is_of_databases};
 
 /// The most differing runs that are listed for a namespace. Further ones are only counted.
-pub(super) const FINDINGS_MAX: usize = 1_000;
+pub(crate) const FINDINGS_MAX: usize = 1_000;
 /// With this many undecided runs, no more runs are compared until the lag has drained.
-pub(super) const UNDECIDED_PAUSE: usize = 2_000;
+const UNDECIDED_PAUSE: usize = 2_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// It verifies all shared namespaces, continuously. A difference is a finding only once it has
+    /// outlasted the replication lag.
+    Standing,
+    /// It verifies one namespace up to now, for a command that sets the deadline.
+    Request(Priority),
+}
 
 /// Where a namespace is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ActiveIn {
+pub(crate) enum ActiveIn {
     Local,
     Remote,
     Third,
 }
 
-/// Verifies all namespaces against one remote cluster. One task owns it, so a stored record never
-/// has a position whose changes are still being compared.
-pub(super) struct Verifier {
-    pub context: Arc<Context>,
+pub(crate) struct Verifier {
+    pub mode: Mode,
+    /// The remote cluster.
     pub cluster: ClusterName,
+    /// This cluster's shards.
+    pub shard_count: i32,
     /// Without its namespaces and remote instances, which are in `namespaces` and `basis`.
     pub record: VerificationRecord,
     pub basis: Basis,
-    /// The local shards that the last round left out, because they or their remote shards did not respond.
-    pub unavailable: BTreeSet<i32>,
     pub namespaces: BTreeMap<NamespaceId, NamespaceState>,
-    /// The record in the store, and when this verifier wrote it.
-    pub saved: VerificationRecord,
-    pub saved_at: Option<Instant>,
-    /// Replication to the remote cluster, and from it.
-    pub outgoing: Lag,
-    pub incoming: Lag,
     /// When the current round began.
     pub round_time: Timestamp,
     /// Every change before this time was read from the logs.
-    pub read_time: Timestamp,
-    /// Chooses the namespace that is named in the request for the remote cluster's progress.
-    pub probe_index: usize,
-    /// Set while the remote cluster is known not to report its progress.
-    pub skip_probes_until: Option<Instant>,
-    /// When runs were replaced during the last minute.
-    pub replacements: Vec<Instant>,
+    read_time: Timestamp,
+    /// The local shards that the last round left out, because they or their remote shards did not respond.
+    unavailable: BTreeSet<i32>,
+    /// Replication to the remote cluster, and from it.
+    outgoing: Lag,
+    incoming: Lag,
+    turns: PassTurns,
 }
 
-pub(super) struct NamespaceState {
+pub(crate) struct NamespaceState {
     pub namespace: Arc<Namespace>,
     pub active_in: ActiveIn,
     /// When this verifier began with the namespace.
@@ -81,33 +105,49 @@ pub(super) struct NamespaceState {
     /// Whether the last check succeeded.
     pub is_available: bool,
     /// Since when and why checks have failed.
-    pub check_failure: Option<(Instant, String)>,
+    check_failure: Option<(Instant, String)>,
     /// Why a comparison of runs failed in this round.
     pub compare_error: String,
     pub is_remote_partial: bool,
-    pub settings: SettingsDiff,
+    settings: SettingsDiff,
     /// The repaired runs when the newest pass began.
-    pub repaired_before_pass: i64,
+    repaired_before_pass: i64,
     pub deletions_repeated_at: Option<Instant>,
-    pub backfill: BackfillState,
+    /// Whether it has more missing runs than can be listed, and needs a backfill.
+    pub has_many_missing: bool,
+    /// The closed runs among the omitted ones. Only a request counts them.
+    omitted_closed_runs: i64,
 }
 
-#[derive(Default)]
-pub(super) struct BackfillState {
-    pub job: Option<ScopedTask>,
-    pub progress: Arc<Mutex<Known>>,
-    pub next: Backoff,
-    /// Whether the verification found more missing runs than it can list.
-    pub has_many_missing: bool,
+impl Mode {
+    pub fn priority(self) -> Priority {
+        match self {
+            Self::Standing => Priority::Foreground,
+            Self::Request(priority) => priority,
+        }
+    }
+
+    /// The priority of passes and scrubs.
+    pub fn bulk_priority(self) -> Priority {
+        match self {
+            Self::Standing => Priority::Background,
+            Self::Request(priority) => priority,
+        }
+    }
 }
 
 impl NamespaceState {
-    fn new(namespace: Arc<Namespace>, mut stored: VerificationNamespace, is_started: bool) -> Self {
+    fn new(
+        namespace: Arc<Namespace>,
+        mut stored: VerificationNamespace,
+        is_started: bool,
+        now: Instant,
+    ) -> Self {
         let pending = std::mem::take(&mut stored.pending).into_iter();
         Self {
             namespace,
             active_in: ActiveIn::Third,
-            added_at: Instant::now(),
+            added_at: now,
             pending: pending.map(PendingRun::from_record).collect(),
             stored,
             is_started,
@@ -119,7 +159,8 @@ impl NamespaceState {
             settings: SettingsDiff::default(),
             repaired_before_pass: 0,
             deletions_repeated_at: None,
-            backfill: BackfillState::default(),
+            has_many_missing: false,
+            omitted_closed_runs: 0,
         }
     }
 
@@ -163,33 +204,34 @@ impl NamespaceState {
 }
 
 impl Verifier {
-    /// Continues from a stored record.
-    pub fn new(context: Arc<Context>, cluster: ClusterName, saved: VerificationRecord) -> Self {
-        let mut record = saved.clone();
+    /// Returns a standing verifier that continues from a stored record.
+    pub fn new(
+        cluster: ClusterName,
+        shard_count: i32,
+        mut record: VerificationRecord,
+        now: Instant,
+    ) -> Self {
         let mut namespaces = BTreeMap::new();
         for (id, stored) in std::mem::take(&mut record.namespaces) {
             let is_in_pass = record.passes.iter().any(|p| p.namespaces.contains_key(&id));
             let is_started = stored.full_pass_time != 0 || is_in_pass;
             // `sync_namespaces` replaces the placeholder, or removes the namespace.
-            let state = NamespaceState::new(Arc::default(), stored, is_started);
+            let state = NamespaceState::new(Arc::default(), stored, is_started, now);
             namespaces.insert(NamespaceId::new(id), state);
         }
         Self {
-            context,
+            mode: Mode::Standing,
             cluster,
+            shard_count,
             basis: Basis::of_record(&record),
-            unavailable: BTreeSet::new(),
             record,
             namespaces,
-            saved,
-            saved_at: None,
-            outgoing: Lag::default(),
-            incoming: Lag::default(),
             round_time: Timestamp::ZERO,
             read_time: Timestamp::ZERO,
-            probe_index: 0,
-            skip_probes_until: None,
-            replacements: Vec::new(),
+            unavailable: BTreeSet::new(),
+            outgoing: Lag::default(),
+            incoming: Lag::default(),
+            turns: PassTurns::new(now),
         }
     }
 
@@ -206,59 +248,62 @@ impl Verifier {
     }
 
     /// Whether the remote cluster reports its shards' instance ids and replication progress.
-    pub fn has_remote_progress(&self) -> bool {
+    fn has_remote_progress(&self) -> bool {
         !self.basis.ids().is_empty()
     }
 
-    /// Whether the directory allows replication with the remote cluster.
-    pub fn may_replicate(&self) -> bool {
-        let deps = &self.context.deps;
-        let remote = deps.remotes.clusters().get(&self.cluster);
-        remote.is_some_and(|remote| remotes::may_replicate(&remote, &deps.settings))
-    }
-
-    /// Discards everything if either cluster has another database than before.
-    pub fn sync_cluster_ids(&mut self) {
-        let clusters = self.context.deps.remotes.clusters();
-        let (own, remote) = (clusters.current(), clusters.get(&self.cluster));
-        let Some(remote) = remote.filter(|remote| !is_of_databases(&self.record, &own, remote))
-        else {
-            return;
-        };
+    /// Discards everything if either cluster has another database than before, and then returns true.
+    pub fn sync_databases(
+        &mut self,
+        own: &ClusterInfo,
+        remote: &ClusterInfo,
+        now: Instant,
+    ) -> bool {
+        if is_of_databases(&self.record, own, remote) {
+            return false;
+        }
         let empty = VerificationRecord {
             cluster_id: own.cluster_id.clone(),
             remote_cluster_id: remote.cluster_id.clone(),
             ..Default::default()
         };
-        let saved = std::mem::take(&mut self.saved);
-        *self = Self::new(self.context.clone(), self.cluster.clone(), empty);
-        self.saved = saved;
+        *self = Self::new(self.cluster.clone(), self.shard_count, empty, now);
+        true
     }
 
-    /// Adds the namespaces that both clusters share, and removes all others.
-    pub fn sync_namespaces(&mut self) {
-        let deps = &self.context.deps;
-        let here = deps.remotes.clusters().current_name();
+    /// Adds those of `all` that both clusters share, and removes all other namespaces.
+    pub fn sync_namespaces(
+        &mut self,
+        all: impl IntoIterator<Item = Arc<Namespace>>,
+        here: &ClusterName,
+        time: Timestamp,
+        now: Instant,
+    ) {
         let mut before = std::mem::take(&mut self.namespaces);
-        for namespace in deps.registry.all() {
-            let is_shared = namespace.lives_in(&here) && namespace.lives_in(&self.cluster);
+        for namespace in all {
+            let is_shared = namespace.lives_in(here) && namespace.lives_in(&self.cluster);
             if !is_shared || !namespace.is_replicated() || namespace.is_deleted() {
                 continue;
             }
             let mut state = before.remove(&namespace.id).unwrap_or_else(|| {
-                NamespaceState::new(namespace.clone(), VerificationNamespace::default(), false)
+                NamespaceState::new(
+                    namespace.clone(),
+                    VerificationNamespace::default(),
+                    false,
+                    now,
+                )
             });
             if state.namespace.notification_version != namespace.notification_version {
                 state.checked_at = None;
             }
             state.active_in = match &namespace.active_cluster {
-                active if *active == here => ActiveIn::Local,
+                active if active == here => ActiveIn::Local,
                 active if *active == self.cluster => ActiveIn::Remote,
                 _ => ActiveIn::Third,
             };
             state.compare_error.clear();
             state.namespace = namespace.clone();
-            state.observe_failover(self.context.now());
+            state.observe_failover(time);
             self.namespaces.insert(namespace.id.clone(), state);
         }
         for id in before.keys() {
@@ -279,7 +324,7 @@ impl Verifier {
         self.remove_from_passes(id, |_| true);
     }
 
-    pub fn remove_from_passes(&mut self, id: &NamespaceId, is_meant: impl Fn(PassKind) -> bool) {
+    fn remove_from_passes(&mut self, id: &NamespaceId, is_meant: impl Fn(PassKind) -> bool) {
         self.record.passes.retain_mut(|pass| {
             let is_removed = is_meant(pass.kind()) && pass.namespaces.remove(id.as_str()).is_some();
             !(is_removed && pass.namespaces.is_empty())

@@ -7,20 +7,16 @@ use proto_replication::meridian::replication::v1::{
 };
 use replication_peer::comparison::{self, PAGE};
 
-use super::{Check, ComparisonError, Key, execution_of, here};
-use crate::basis::Basis;
+use super::Replicas;
+use crate::{
+    error::{ComparisonError, here},
+    key::{Key, execution_of},
+};
 
-impl Check {
-    /// Makes comparisons extend `basis`, and fail if a shard of the target responds under an instance
-    /// id that `basis` does not have.
-    pub fn resting_on(mut self, basis: &Basis) -> Self {
-        self.basis = basis.clone();
-        self
-    }
-
+impl Replicas {
     /// Compares the present state of runs, on all their hosts concurrently. With `scrub`, their stored
     /// bytes are checked too.
-    pub(crate) async fn compare_keys(
+    pub async fn compare_keys(
         &self,
         keys: &[Key],
         scrub: bool,
@@ -45,7 +41,7 @@ impl Check {
     }
 
     /// Compares states of runs that were read earlier.
-    pub(crate) async fn compare_states(
+    pub async fn compare_states(
         &self,
         runs: Vec<RunStanding>,
     ) -> Result<Vec<ComparedRun>, ComparisonError> {
@@ -53,7 +49,7 @@ impl Check {
     }
 
     /// Reads this cluster's state of the runs. With `scrub`, their stored bytes are checked too.
-    pub(crate) async fn read_runs(
+    pub async fn read_runs(
         &self,
         keys: &[Key],
         scrub: bool,

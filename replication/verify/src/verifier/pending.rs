@@ -1,7 +1,11 @@
 //! A run that must be compared again.
 
+use std::ops::Range;
+
 use proto_ids::{FailoverVersion, Timestamp};
-use proto_messages::meridian::record::v1::VerificationPendingRun;
+use proto_messages::{
+    meridian::record::v1::VerificationPendingRun, temporal::api::enums::v1::WorkflowExecutionStatus,
+};
 use proto_replication::meridian::replication::v1::{
     ComparedRun, RunStanding, run_difference::Kind,
 };
@@ -10,42 +14,45 @@ use replication_peer::wire;
 use tokio::time::Instant;
 
 use super::backoff::Backoff;
-use crate::{completeness::Key, results::kind_of};
+use crate::{key::Key, results::kind_of};
 
 /// The longest detail that is stored, in characters. A remote cluster supplies the text.
 const DETAIL_MAX: usize = 300;
 
 /// How the two copies of a run differ.
 #[derive(Clone, Debug)]
-pub(super) struct Difference {
+pub(crate) struct Difference {
     pub kind: Kind,
     /// Whether this cluster's copy is at fault.
     pub is_local: bool,
     pub detail: String,
+    /// The ids of the events that are missing or damaged. Empty if they are unknown.
+    pub events: Range<i64>,
     /// Whether the run was resent afterwards.
     pub is_resent: bool,
 }
 
 /// A state of a run, and the result of comparing it.
-pub(super) struct Compared {
+pub(crate) struct Compared {
     pub run: RunStanding,
     pub difference: Option<Difference>,
 }
 
 /// A state of a run that the remote cluster did not have. It is compared again after the lag has
 /// drained, because the newest state of a busy run is always in flight.
-pub(super) struct Sighting {
+pub(crate) struct Sighting {
     pub run: RunStanding,
     pub at: Instant,
     /// A wall time before the state was read.
     pub time: Timestamp,
     pub failover_version: FailoverVersion,
-    /// Whether the difference is damage, which does not wait for the lag to drain.
+    pub difference: Difference,
+    /// Whether damage was found since. Damage does not wait for the lag to drain.
     pub is_damage: bool,
 }
 
 #[derive(Default)]
-pub(super) struct PendingRun {
+pub(crate) struct PendingRun {
     /// Set once the difference has outlasted the replication lag.
     pub finding: Option<Difference>,
     pub sighting: Option<Sighting>,
@@ -56,6 +63,8 @@ pub(super) struct PendingRun {
     /// Whether it is no fault, and is kept only because a switchover must compare it.
     pub is_expected: bool,
     pub is_closed: bool,
+    /// A switchover has to write them to history first.
+    pub buffered_events: i32,
     pub next_check: Backoff,
     pub next_repair: Backoff,
 }
@@ -82,6 +91,15 @@ impl Difference {
 }
 
 impl PendingRun {
+    /// Returns a run that the remote cluster has, except for its buffered events.
+    pub fn with_buffered(buffered_events: i32) -> Self {
+        Self {
+            is_expected: true,
+            buffered_events,
+            ..Self::default()
+        }
+    }
+
     /// Whether it is still unknown if the run differs or is only in flight.
     pub fn is_undecided(&self) -> bool {
         self.finding.is_none() && !self.is_expected
@@ -92,6 +110,7 @@ impl PendingRun {
             kind: kind_of(&stored),
             is_local: stored.is_local,
             detail: stored.detail.clone(),
+            events: Range::default(),
             is_resent: stored.is_resent,
         });
         let pending = Self {
@@ -121,21 +140,36 @@ impl PendingRun {
 impl From<ComparedRun> for Compared {
     fn from(compared: ComparedRun) -> Self {
         let run = compared.run.unwrap_or_default();
-        let difference = |kind, is_local, detail: &str| Difference {
+        let difference = |kind, is_local, detail: &str, events| Difference {
             kind,
             is_local,
             detail: detail.chars().take(DETAIL_MAX).collect(),
+            events,
             is_resent: false,
         };
-        let remote = compared.difference.map(|found| match found.kind() {
-            // A later release may know more kinds.
-            Kind::Unspecified => difference(Kind::Behind, false, &found.detail),
-            kind => difference(kind, false, &found.detail),
+        let remote = compared.difference.map(|found| {
+            let kind = match found.kind() {
+                // A later release may know more kinds.
+                Kind::Unspecified => Kind::Behind,
+                kind => kind,
+            };
+            difference(
+                kind,
+                false,
+                &found.detail,
+                found.first_event_id..found.next_event_id,
+            )
         });
         let difference = match run.damaged.as_str() {
             "" => remote,
-            damage => Some(difference(Kind::Damaged, true, damage)),
+            damage => Some(difference(Kind::Damaged, true, damage, Range::default())),
         };
         Self { run, difference }
     }
+}
+
+/// A run that cannot be read counts as open.
+pub(super) fn is_closed(run: &RunStanding) -> bool {
+    use WorkflowExecutionStatus::{Paused, Running};
+    !matches!(run.status(), Running | Paused) && run.damaged.is_empty()
 }

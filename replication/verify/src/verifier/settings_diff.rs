@@ -10,11 +10,11 @@ use tokio::time::Instant;
 const PERSISTS_FOR: Duration = Duration::from_secs(30);
 
 /// The local and the remote value of each differing setting, by name.
-pub(super) type Mismatches = BTreeMap<&'static str, (String, String)>;
+pub(crate) type Mismatches = BTreeMap<&'static str, (String, String)>;
 
 /// Remembers since when each setting has differed.
 #[derive(Debug, Default)]
-pub(super) struct SettingsDiff(BTreeMap<&'static str, ((String, String), Instant)>);
+pub(crate) struct SettingsDiff(BTreeMap<&'static str, ((String, String), Instant)>);
 
 impl SettingsDiff {
     /// Records a comparison, and returns the settings whose difference has persisted. A setting in
@@ -35,7 +35,7 @@ impl SettingsDiff {
 }
 
 /// Returns the settings that differ.
-pub(super) fn mismatches(local: &Namespace, remote: DescribeNamespaceResponse) -> Mismatches {
+pub(crate) fn mismatches(local: &Namespace, remote: DescribeNamespaceResponse) -> Mismatches {
     let local = values(DescribeNamespaceResponse {
         namespace_info: Some(local.info()),
         config: Some(local.config()),

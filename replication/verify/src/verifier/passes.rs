@@ -13,13 +13,12 @@ use replication_peer::comparison::PAGE;
 use tokio::time::Instant;
 
 use super::{
-    differences::Source,
-    state::{ActiveIn, NamespaceState, UNDECIDED_PAUSE, Verifier},
+    ActiveIn, Call, NamespaceState, UNDECIDED_PAUSE, Verifier,
+    call::{Page, Source},
 };
 use crate::{
-    completeness::Key,
-    scan,
-    settings::{PASS_INTERVAL, RUNS_PER_SECOND, SCRUB_RUNS_PER_SECOND, cluster_rate},
+    key::Key,
+    scan::{self, Listed},
 };
 
 /// Concurrent first passes. Further new namespaces wait, and then share one pass.
@@ -33,30 +32,48 @@ const FOREIGN_ACTIVE_SLOWDOWN: f64 = 10.0;
 /// The pause after a shard could not be listed.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
+/// The runs per second that passes may compare, in all history hosts together.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rates {
+    pub fast: f64,
+    /// That of the scheduled pass.
+    pub slow: f64,
+    pub hosts: usize,
+}
+
 /// When the next page may be read. The fast passes share one rate and take turns, except that a
 /// rescan goes first.
 pub(super) struct PassTurns {
     fast: Instant,
     slow: Instant,
     last_index: usize,
+    /// The cost of the last page, in compared runs. `None` if no shard could be listed.
+    last_cost: Option<f64>,
 }
 
-pub(super) enum Step {
-    /// A page was read.
-    Continue,
-    /// A pass has ended.
-    Finished,
+pub(crate) enum Step {
+    /// Make the call, and then pass the turn to [`Verifier::end_turn`].
+    Read(Call, Turn),
     WaitUntil(Instant),
     /// No pass can continue before the next round.
     Idle,
 }
 
+/// The turn of a pass to read one page.
+#[must_use]
+pub(crate) struct Turn {
+    index: usize,
+    began: Instant,
+    rate: f64,
+}
+
 impl PassTurns {
-    pub fn new() -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
-            fast: Instant::now(),
-            slow: Instant::now(),
+            fast: now,
+            slow: now,
             last_index: 0,
+            last_cost: None,
         }
     }
 
@@ -71,7 +88,7 @@ impl PassTurns {
 impl Verifier {
     /// Starts the passes that are due. Call it only when the record has a position in every shard's log,
     /// so that no change is missed behind a cursor.
-    pub(super) fn start_passes(&mut self) {
+    pub(super) fn start_passes(&mut self, interval: Duration) {
         let is_ready = |state: &NamespaceState| state.is_available && !state.stored.needs_backfill;
         let requested = self.select(|state| {
             let id = state.stored.request_id;
@@ -87,7 +104,6 @@ impl Verifier {
             self.start_pass(PassKind::First, new);
         }
         let now = self.round_time.nanos();
-        let interval = self.context.deps.settings.get(&PASS_INTERVAL);
         let elapsed = Duration::from_nanos(now.abs_diff(self.record.scheduled_pass_time));
         if self.record.scheduled_pass_time == 0 {
             self.record.scheduled_pass_time = now;
@@ -142,30 +158,45 @@ impl Verifier {
         }
     }
 
-    /// Reads one page of the pass whose turn it is.
-    pub(super) async fn step_passes(&mut self, turns: &mut PassTurns) -> Step {
-        let (count, began) = (self.record.passes.len(), Instant::now());
+    /// Returns the next page of the pass whose turn it is.
+    pub fn next_step(&mut self, rates: Rates, now: Instant) -> Step {
+        let count = self.record.passes.len();
         let mut step = Step::Idle;
         for offset in 1..=count {
-            let index = (turns.last_index + offset) % count;
+            let index = (self.turns.last_index + offset) % count;
             let pass = &self.record.passes[index];
-            let (kind, ready) = (pass.kind(), *turns.of(pass.kind()));
-            if ready > began {
+            let (kind, ready) = (pass.kind(), *self.turns.of(pass.kind()));
+            if ready > now {
                 step = match step {
                     Step::WaitUntil(other) => Step::WaitUntil(other.min(ready)),
                     _ => Step::WaitUntil(ready),
                 };
             } else if !self.is_blocked(pass) && !self.waits_for_rescan(kind) {
-                turns.last_index = index;
-                *turns.of(kind) = began + self.read_page(index).await;
-                if !self.record.passes[index].shard_ids.is_empty() {
-                    return Step::Continue;
-                }
-                self.finish_pass(index);
-                return Step::Finished;
+                self.turns.last_index = index;
+                let rate = self.rate(pass, rates);
+                let per_host = (2.0 * rate / rates.hosts as f64).clamp(1.0, PAGE as f64) as usize;
+                let turn = Turn {
+                    index,
+                    began: now,
+                    rate,
+                };
+                return Step::Read(self.page_call(index, per_host), turn);
             }
         }
         step
+    }
+
+    /// Schedules the next page by the cost of this one. Returns true if the pass has ended.
+    pub fn end_turn(&mut self, Turn { index, began, rate }: Turn) -> bool {
+        let pass = &self.record.passes[index];
+        let cost = self.turns.last_cost;
+        let takes = cost.map_or(RETRY_AFTER, |cost| Duration::from_secs_f64(cost / rate));
+        *self.turns.of(pass.kind()) = began + takes;
+        let has_ended = pass.shard_ids.is_empty();
+        if has_ended {
+            self.finish_pass(index);
+        }
+        has_ended
     }
 
     fn select(&self, is_meant: impl Fn(&NamespaceState) -> bool) -> Vec<NamespaceId> {
@@ -201,7 +232,7 @@ impl Verifier {
             pass.namespaces.insert(id.to_string(), Default::default());
         }
         if !pass.namespaces.is_empty() {
-            pass.shard_ids = (1..=self.context.deps.shards.shard_count()).rev().collect();
+            pass.shard_ids = (1..=self.shard_count).rev().collect();
             self.record.passes.push(pass);
         }
     }
@@ -230,36 +261,34 @@ impl Verifier {
     }
 
     /// The runs per second that the pass may compare.
-    fn rate(&self, pass: &VerificationPass, hosts: usize) -> f64 {
-        let settings = &self.context.deps.settings;
-        if pass.kind() == PassKind::Scheduled {
-            return f64::from(cluster_rate(settings, &SCRUB_RUNS_PER_SECOND, hosts));
-        }
-        let rate = 2.0
-            * f64::from(match cluster_rate(settings, &RUNS_PER_SECOND, hosts) {
-                0 => *RUNS_PER_SECOND.default(),
-                rate => rate,
-            });
+    fn rate(&self, pass: &VerificationPass, rates: Rates) -> f64 {
         let is_standby = |state: &NamespaceState| state.active_in == ActiveIn::Remote;
-        match !self.has_remote_progress() && self.namespaces_of(pass).all(is_standby) {
-            true => rate / FOREIGN_ACTIVE_SLOWDOWN,
-            false => rate,
+        if pass.kind() == PassKind::Scheduled {
+            rates.slow
+        } else if !self.has_remote_progress() && self.namespaces_of(pass).all(is_standby) {
+            rates.fast / FOREIGN_ACTIVE_SLOWDOWN
+        } else {
+            rates.fast
         }
     }
 
-    /// Compares the next page of each host. Returns how long that takes at the pass's rate.
-    async fn read_page(&mut self, index: usize) -> Duration {
-        let shards = self.context.deps.shards.clone();
-        let hosts = shards.shards_by_host().len();
-        let rate = self.rate(&self.record.passes[index], hosts);
-        let per_host = (2.0 * rate / hosts as f64).clamp(1.0, PAGE as f64) as usize;
-        let listed = scan::step(
-            &shards,
-            &mut self.record.passes[index],
+    pub(super) fn page_call(&self, index: usize, per_host: usize) -> Call {
+        let pass = &self.record.passes[index];
+        let left = pass.shard_ids.iter().copied();
+        let scan = VerificationPass {
+            shard_ids: left.filter(|id| !self.unavailable.contains(id)).collect(),
+            cursors: pass.cursors.clone(),
+            ..Default::default()
+        };
+        Call::List(Page {
+            pass: index,
+            scan,
             per_host,
-            &self.unavailable,
-        )
-        .await;
+        })
+    }
+
+    /// Advances the pass, and returns the comparisons of its page.
+    pub(super) fn record_page(&mut self, page: &Page, listed: Listed) -> Vec<Call> {
         if let Some(failure) = &listed.failure {
             tracing::debug!(
                 shard = failure.shard_id,
@@ -267,11 +296,8 @@ impl Verifier {
                 "cannot list the runs of a shard for verification"
             );
         }
-        if listed.pages.is_empty() {
-            return RETRY_AFTER;
-        }
-        let pass = &self.record.passes[index];
-        let kind = pass.kind();
+        let pass = &mut self.record.passes[page.pass];
+        scan::advance(pass, &listed);
         let mut cost = PAGE_COST * listed.pages.len() as f64 + SKIP_COST * listed.keys.len() as f64;
         let mut runs: BTreeMap<NamespaceId, Vec<Key>> = BTreeMap::new();
         for run in listed.keys {
@@ -283,16 +309,9 @@ impl Verifier {
                     .push((run.workflow_id, run.run_id));
             }
         }
-        let counts = self.compare_runs(runs, Source::Pass(kind)).await;
-        let pass = &mut self.record.passes[index];
-        for (id, found) in counts {
-            if let Some(count) = pass.namespaces.get_mut(id.as_str()) {
-                count.checked_runs += found.runs;
-                count.runs += found.runs;
-                count.closed_runs += found.closed_runs;
-            }
-        }
-        Duration::from_secs_f64(cost / rate)
+        self.turns.last_cost = (!listed.pages.is_empty()).then_some(cost);
+        let (index, kind) = (page.pass, pass.kind());
+        self.compare(runs, Source::Pass { index, kind })
     }
 
     fn finish_pass(&mut self, index: usize) {

@@ -7,7 +7,7 @@ use proto_replication::meridian::replication::v1::ShardProgress;
 use tokio::time::Instant;
 
 #[derive(Debug, Default)]
-pub(super) struct Lag {
+pub(crate) struct Lag {
     /// A time, and the end of each shard's tasks shortly after it.
     barrier: Option<(Instant, Vec<i64>)>,
     /// Every task from before this time is acknowledged.
@@ -37,9 +37,9 @@ impl Lag {
     }
 
     /// Whether a task has been unacknowledged for longer than `limit`. `None` until that is known.
-    pub fn exceeds(&self, limit: Duration) -> Option<bool> {
+    pub fn exceeds(&self, limit: Duration, now: Instant) -> Option<bool> {
         let (since, _) = self.barrier.as_ref()?;
-        let exceeds = self.is_behind && limit < since.elapsed();
+        let exceeds = self.is_behind && *since + limit < now;
         (exceeds || self.drained.is_some()).then_some(exceeds)
     }
 

@@ -1,21 +1,16 @@
 //! Checks each namespace in the remote cluster now and then: whether it is partial, its dead letters,
 //! its settings, and the damage that the remote cluster has found.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use futures::future::join_all;
 use namespaces::Namespace;
 use proto_ids::NamespaceId;
-use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
+use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceResponse;
 use proto_replication::meridian::replication::v1::CompareRunsResponse;
-use replication_peer::remotes;
 use tokio::time::Instant;
 
-use super::{
-    settings_diff::{Mismatches, mismatches},
-    state::{NamespaceState, UNDECIDED_PAUSE, Verifier},
-};
-use crate::completeness::{ComparisonError, key_of};
+use super::{NamespaceState, UNDECIDED_PAUSE, Verifier, settings_diff::mismatches};
+use crate::{error::ComparisonError, key::key_of};
 
 /// The shortest time between two periodic checks of a namespace.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
@@ -33,62 +28,39 @@ const FAILURE_MAX: Duration = Duration::from_secs(60);
 const REPORTED_MAX: usize = 100;
 const ID_BYTES_MAX: usize = 4_096;
 
-struct RemoteNamespace {
-    summary: CompareRunsResponse,
+pub(crate) struct RemoteNamespace {
+    pub summary: CompareRunsResponse,
     /// `None` if the remote cluster did not describe the namespace.
-    mismatches: Option<Mismatches>,
+    pub described: Option<DescribeNamespaceResponse>,
 }
 
 impl Verifier {
-    pub(super) async fn check_namespaces(&mut self) {
+    /// Returns the namespaces to read in the remote cluster in this round.
+    pub fn due_checks(&self, now: Instant) -> Vec<Arc<Namespace>> {
         let is_due = |state: &&NamespaceState| {
             let every = if state.is_available && state.stored.remote_rollback.is_empty() {
                 CHECK_EVERY
             } else {
                 RETRY_AFTER
             };
-            state.checked_at.is_none_or(|at| at.elapsed() >= every)
+            state.checked_at.is_none_or(|at| at + every <= now)
         };
         let due = self.namespaces.values().filter(is_due).map(|state| {
             let failed_at = state.check_failure.as_ref().map(|(since, _)| *since);
-            (state, state.checked_at, failed_at)
+            (state.namespace.clone(), state.checked_at, failed_at)
         });
-        let due = select(due.collect());
-        let ids: Vec<NamespaceId> = due.iter().map(|state| state.namespace.id.clone()).collect();
-        let mut reads = Vec::new();
-        for state in due {
-            reads.push(self.read_remote(&state.namespace));
-        }
-        let results = join_all(reads).await;
-        for (id, result) in ids.iter().zip(results) {
-            self.record_check(id, result);
-        }
+        select(due.collect(), now)
     }
 
-    async fn read_remote(&self, namespace: &Namespace) -> Result<RemoteNamespace, ComparisonError> {
-        let mut check = self.context.check(namespace, &self.cluster);
-        let describe = async {
-            let request = remotes::request(DescribeNamespaceRequest {
-                namespace: namespace.name.to_string(),
-                ..Default::default()
-            });
-            let mut client = self.context.deps.remotes.workflows(&self.cluster)?;
-            client.describe_namespace(request).await
-        };
-        let (summary, described) = tokio::join!(check.read_target(), describe);
-        Ok(RemoteNamespace {
-            summary: summary?,
-            mismatches: described
-                .ok()
-                .map(|remote| mismatches(namespace, remote.into_inner())),
-        })
-    }
-
-    fn record_check(&mut self, id: &NamespaceId, result: Result<RemoteNamespace, ComparisonError>) {
+    pub fn record_check(
+        &mut self,
+        id: &NamespaceId,
+        result: Result<RemoteNamespace, ComparisonError>,
+        now: Instant,
+    ) {
         let Some(state) = self.namespaces.get_mut(id) else {
             return;
         };
-        let now = Instant::now();
         (state.checked_at, state.is_available) = (Some(now), result.is_ok());
         let remote = match result {
             Ok(remote) => remote,
@@ -96,7 +68,7 @@ impl Verifier {
                 let since = state.check_failure.take().map_or(now, |(since, _)| since);
                 state.check_failure = Some((since, error.to_string()));
                 state.settings = Default::default();
-                if since.elapsed() >= FAILURE_MAX && state.undecided() >= UNDECIDED_PAUSE {
+                if since + FAILURE_MAX <= now && state.undecided() >= UNDECIDED_PAUSE {
                     self.restart(id);
                 }
                 return;
@@ -106,7 +78,8 @@ impl Verifier {
         state.is_remote_partial = remote.summary.is_partial;
         state.stored.dead_letters = remote.summary.dead_letters;
         state.stored.remote_rollback = remote.summary.rollback;
-        if let Some(found) = remote.mismatches {
+        if let Some(described) = remote.described {
+            let found = mismatches(&state.namespace, described);
             let reported = &state.stored.differing_settings;
             state.stored.differing_settings = state.settings.observe(found, reported, now);
         }
@@ -124,9 +97,9 @@ impl Verifier {
 
 /// Chooses the checks of one round, given when each was last made and since when it fails. New,
 /// changed and newly failing namespaces come first, because their results are not current.
-fn select<T>(mut due: Vec<(T, Option<Instant>, Option<Instant>)>) -> Vec<T> {
+fn select<T>(mut due: Vec<(T, Option<Instant>, Option<Instant>)>, now: Instant) -> Vec<T> {
     let is_urgent = |(_, checked_at, failed_at): &(T, Option<Instant>, Option<Instant>)| {
-        checked_at.is_none() || failed_at.is_some_and(|at| at.elapsed() < URGENT_FOR)
+        checked_at.is_none() || failed_at.is_some_and(|at| now < at + URGENT_FOR)
     };
     due.sort_by_cached_key(|check| (!is_urgent(check), check.1));
     let urgent = due.iter().filter(|check| is_urgent(check)).count();
@@ -149,10 +122,13 @@ mod tests {
         ]
         .concat();
         assert_eq!(
-            select(due.clone()),
+            select(due.clone(), Instant::now()),
             [vec!["failed"; 50], vec!["periodic"; PERIODIC_PER_ROUND]].concat()
         );
         tokio::time::sleep(URGENT_FOR).await;
-        assert_eq!(select(due), ["periodic"; PERIODIC_PER_ROUND]);
+        assert_eq!(
+            select(due, Instant::now()),
+            ["periodic"; PERIODIC_PER_ROUND]
+        );
     }
 }
