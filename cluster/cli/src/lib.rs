@@ -94,7 +94,7 @@ pub enum Command {
     /// results of `meridian verify` instead of comparing runs.
     #[command(after_help = help::READINESS)]
     Readiness(readiness::ReadinessArgs),
-    /// List and show past switchovers and forced failovers.
+    /// List and show past switchovers and failovers.
     ///
     /// To start one, use `meridian namespace switchover` or `meridian namespace failover`.
     #[command(subcommand)]

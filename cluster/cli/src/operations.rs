@@ -24,7 +24,7 @@ const SUCCESSORS_SEARCHED: usize = 200;
 /// Commands on the records of failovers.
 #[derive(Clone, Debug, Subcommand)]
 pub enum FailoverCommand {
-    /// List a namespace's switchovers and forced failovers, newest first.
+    /// List a namespace's switchovers and its forced and automatic failovers, newest first.
     List {
         /// Maximum number of operations.
         #[arg(long, default_value_t = 20)]
