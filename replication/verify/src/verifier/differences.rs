@@ -41,9 +41,9 @@ const LATE_TASKS_WAIT: Duration = Duration::from_secs(60);
 /// The lag that a standby assumes for an active cluster that does not report its progress.
 const ASSUMED_LAG: Duration = Duration::from_secs(300);
 
-/// The circumstances of a comparison.
+/// When and how runs were compared.
 #[derive(Clone, Copy)]
-pub(super) struct Sighted {
+pub(super) struct Circumstances {
     mode: Mode,
     is_scrub: bool,
     /// The runs' writes before this time were compared earlier.
@@ -95,7 +95,7 @@ impl Verifier {
             } => self.read_time,
             Source::Pass { .. } => Timestamp::from_nanos(state.stored.verified_time),
         };
-        let sighted = self.sighted(comparison.is_scrub(), verified_time, now);
+        let circumstances = self.circumstances(comparison.is_scrub(), verified_time, now);
         let (mut runs, mut closed_runs) = (0, 0);
         match result {
             Ok(compared) => {
@@ -107,7 +107,7 @@ impl Verifier {
                 for one in compared.into_iter().map(Compared::from) {
                     runs += i64::from(!one.run.gone);
                     closed_runs += i64::from(!one.run.gone && is_closed(&one.run));
-                    state.record_comparison(one, sighted, &mut room);
+                    state.record_comparison(one, circumstances, &mut room);
                 }
             }
             Err(error) => {
@@ -120,7 +120,7 @@ impl Verifier {
                 };
                 runs = keys.len() as i64;
                 for key in keys {
-                    state.add_pending(key, verified_time).needs_scrub |= sighted.is_scrub;
+                    state.add_pending(key, verified_time).needs_scrub |= circumstances.is_scrub;
                 }
             }
         }
@@ -170,8 +170,13 @@ impl Verifier {
         self.namespaces.insert(id, state);
     }
 
-    pub(super) fn sighted(&self, is_scrub: bool, verified_time: Timestamp, at: Instant) -> Sighted {
-        Sighted {
+    pub(super) fn circumstances(
+        &self,
+        is_scrub: bool,
+        verified_time: Timestamp,
+        at: Instant,
+    ) -> Circumstances {
+        Circumstances {
             mode: self.mode,
             is_scrub,
             verified_time,
@@ -364,19 +369,20 @@ impl NamespaceState {
     pub(super) fn record_comparison(
         &mut self,
         compared: Compared,
-        sighted: Sighted,
+        circumstances: Circumstances,
         room: &mut usize,
     ) {
         let Compared { run, difference } = compared;
         let key = key_of(run.execution.as_ref());
-        let buffered_events = match sighted.mode {
+        let buffered_events = match circumstances.mode {
             Mode::Request(_) if mutant::is(Mutant::BufferedNotCounted) => 0,
             _ => run.buffered_events,
         };
         let known = self.pending.get(&key);
         let Some(difference) = difference else {
             if known.is_some_and(|known| known.needs_scrub) {
-                self.add_pending(key, sighted.verified_time).buffered_events = buffered_events;
+                self.add_pending(key, circumstances.verified_time)
+                    .buffered_events = buffered_events;
             } else if buffered_events > 0 {
                 self.pending
                     .insert(key, PendingRun::with_buffered(buffered_events));
@@ -393,13 +399,13 @@ impl NamespaceState {
             };
             *room = left;
         }
-        let sighting = self.sighting(run, difference, sighted.time, sighted.at);
+        let sighting = self.sighting(run, difference, circumstances.time, circumstances.at);
         let is_damage = sighting.is_damage;
-        let pending = self.add_pending(key, sighted.verified_time);
-        pending.needs_scrub |= sighted.is_scrub || is_damage;
+        let pending = self.add_pending(key, circumstances.verified_time);
+        pending.needs_scrub |= circumstances.is_scrub || is_damage;
         pending.is_closed = is_closed(&sighting.run);
         pending.buffered_events = buffered_events;
-        match sighted.mode {
+        match circumstances.mode {
             // The oldest state is the first that can outlast the lag.
             Mode::Standing => pending.sighting.get_or_insert(sighting).is_damage |= is_damage,
             Mode::Request(_) => pending.sighting = Some(sighting),

@@ -157,8 +157,8 @@ impl Verifier {
                 continue;
             };
             run.needs_scrub &= one.difference.is_some();
-            let sighted = self.sighted(false, run.verified_time, now);
-            state.record_comparison(one, sighted, &mut 0);
+            let circumstances = self.circumstances(false, run.verified_time, now);
+            state.record_comparison(one, circumstances, &mut 0);
         }
     }
 }
