@@ -1,6 +1,6 @@
 //! The writes of one transaction to one run.
 
-use cluster_core::{MutableState, Task};
+use cluster_core::{MutableState, Task, TaskKind};
 use proto_ids::{ClusterName, EventId, NamespaceId, RunId, RunKey, Timestamp, WorkflowId};
 use schema_store::execution::{
     BranchRecord, CurrentWrite, Expected, HistoryNode, ItemWrite, RowWrite,
@@ -77,9 +77,19 @@ impl RunWrite {
         !matches!(self.row, RowWrite::Keep) || self.current.is_some() || !self.history.is_empty()
     }
 
+    /// Such a write raises the row's version and changes nothing else. If it were logged, a backup would
+    /// find the run gone, and report that it had missed a change.
+    fn only_announces_deletion(&self) -> bool {
+        matches!(&self.tasks[..], [task] if task.kind == TaskKind::ReplicateDelete)
+            && matches!(self.row, RowWrite::Put { .. })
+            && self.history.is_empty()
+            && self.items.is_empty()
+            && self.current.is_none()
+    }
+
     /// The write's entry in the change log, if it is a change.
     pub(crate) fn change(&self) -> Option<RunChange> {
-        self.is_change().then(|| RunChange {
+        (self.is_change() && !self.only_announces_deletion()).then(|| RunChange {
             source: match (&self.row, &self.applied_from) {
                 (RowWrite::Delete, _) => None,
                 (_, Some(cluster)) => Some(ChangeSource::Received(cluster.clone())),
