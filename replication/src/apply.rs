@@ -168,8 +168,13 @@ impl Applier {
             Box::pin(self.record_erased(&at, key, erased)).await?;
         }
         if self.was_too_late(&at, key, claim.highest).await? {
-            if let Kind::History(history) = &incoming.kind {
-                Box::pin(self.record_discarded(&at, key, &history.batches)).await?;
+            match &incoming.kind {
+                Kind::History(history) => {
+                    Box::pin(self.record_discarded(&at, key, &history.batches)).await?;
+                }
+                // An earlier attempt may have deleted the copy, and have died before it asked.
+                Kind::Delete => Box::pin(self.fetch_if_kept(&at, key)).await,
+                _ => {}
             }
             return Ok(skipped("the run was deleted after a failover"));
         }
@@ -315,6 +320,7 @@ impl Applier {
                         }
                     } else {
                         progress.creates_run = true;
+                        progress.has_discarded |= ledger::may_have_discarded(at, work).await?;
                     }
                     // A claim would cut short the history that this task is still fetching.
                     if !progress.creates_run && claim::claim_run(txn, work).await? {
@@ -325,6 +331,9 @@ impl Applier {
                     let before = ledger::Placement::read(txn, &work.key.run_id).await?;
                     let absorbed = absorb::absorb(txn, work, &here).await?;
                     before.stage_revision(txn, &work.key.run_id, &here).await?;
+                    if progress.has_discarded {
+                        ledger::stage_revision(txn, &work.key.run_id, &here).await?;
+                    }
                     if let Some(late) = late {
                         late.stage(txn, work, absorbed.batches, &here).await?;
                     }

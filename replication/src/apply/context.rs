@@ -58,6 +58,8 @@ pub(crate) struct Progress {
     pub(super) creates_run: bool,
     /// Whether this cluster had deleted that run, under an earlier version.
     pub(super) revives_run: bool,
+    /// The run was deleted here, so the ledger may list events as discarded that the task brings back.
+    pub(super) has_discarded: bool,
     /// The gap pulled last; the same gap again means that pulling does not close it.
     pub(super) gap: Option<Missing>,
     /// Set if the task failed because its events contradict the local copy.

@@ -74,18 +74,24 @@ impl Applier {
         if let Some(removal) = removal {
             // The active cluster's stored verification result may still count this copy.
             removal.finish_with_loss();
-            if mutant::is(Mutant::KeptRunNotResent) {
-                return Ok(Outcome::Applied);
-            }
-            // A third cluster may have received the active cluster's resent copy before the deletion.
-            let resend = self.request_resend(at, &at.namespace.active_cluster, key);
-            let requested = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, resend);
-            if !matches!(requested.await, Ok(Ok(()))) {
-                tracing::info!(run = %key, remote_cluster = %at.namespace.active_cluster,
-                    "cannot ask the active cluster whether it keeps a deleted run; the next comparison resends it if so");
-            }
+            self.fetch_if_kept(at, key).await;
         }
         Ok(Outcome::Applied)
+    }
+
+    /// Asks the active cluster to resend a run that a standby's deletion has removed here. A third
+    /// cluster may have received the active cluster's resent copy before that deletion.
+    pub(super) async fn fetch_if_kept(&self, at: &ApplyTarget, key: &RunKey) {
+        let active = &at.namespace.active_cluster;
+        if *active == self.deps().clusters.current_name() || mutant::is(Mutant::KeptRunNotResent) {
+            return;
+        }
+        let resend = self.request_resend(at, active, key);
+        let requested = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, resend);
+        if !matches!(requested.await, Ok(Ok(()))) {
+            tracing::info!(run = %key, remote_cluster = %active,
+                "cannot ask the active cluster whether it keeps a deleted run; the next comparison resends it if so");
+        }
     }
 
     /// Sends the deletion to the other clusters if the active cluster does not have the run, and so

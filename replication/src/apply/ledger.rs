@@ -37,10 +37,11 @@ mod revision;
 mod runs;
 
 pub(super) use attempts::stage_repeated_attempt;
+pub(super) use deleted_runs::may_have_discarded;
 use evidence::{EventRange, Evidence};
 pub(crate) use inherited::InheritedTaskExecutor;
 use lateness::{DELAY, is_late};
-pub(super) use revision::Placement;
+pub(super) use revision::{Placement, stage_revision};
 
 /// The first backoff after an attempt that left work.
 const BACKOFF: Duration = Duration::from_millis(500);

@@ -74,21 +74,33 @@ impl Placement {
         for (run_id, before) in self.0 {
             is_changed |= RunPlacement::read(txn, &run_id).await? != Some(before);
         }
-        if !is_changed || here.format_level < FormatLevel::V4 {
-            return Ok(());
+        if is_changed {
+            stage_revision(txn, run_id, here).await?;
         }
-        let task = Task {
-            version: txn.namespace().failover_version,
-            fire_at: Some(txn.decision_context().borrowed().now.plus(DELAY)),
-            // The empty range asks for a revision. Release 0.4.0 skips such a task.
-            kind: TaskKind::Ledger {
-                first_event_id: EventId::new(1),
-                last_event_id: EventId::new(0),
-                ends_local_activity: false,
-            },
-        };
-        Ok(txn.add_tasks(run_id, vec![task])?)
+        Ok(())
     }
+}
+
+/// Stages a revision of the entries of the run's workflow id, if the run exists.
+pub(crate) async fn stage_revision(
+    txn: &mut Txn,
+    run_id: &RunId,
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    if here.format_level < FormatLevel::V4 || txn.peek(run_id).await?.is_none() {
+        return Ok(());
+    }
+    let task = Task {
+        version: txn.namespace().failover_version,
+        fire_at: Some(txn.decision_context().borrowed().now.plus(DELAY)),
+        // The empty range asks for a revision. Release 0.4.0 skips such a task.
+        kind: TaskKind::Ledger {
+            first_event_id: EventId::new(1),
+            last_event_id: EventId::new(0),
+            ends_local_activity: false,
+        },
+    };
+    Ok(txn.add_tasks(run_id, vec![task])?)
 }
 
 impl RunPlacement {
