@@ -37,11 +37,10 @@ mod revision;
 mod runs;
 
 pub(super) use attempts::stage_repeated_attempt;
-pub(super) use deleted_runs::may_have_discarded;
 use evidence::{EventRange, Evidence};
 pub(crate) use inherited::InheritedTaskExecutor;
 use lateness::{DELAY, is_late};
-pub(super) use revision::{Placement, stage_revision};
+pub(super) use revision::{Placement, may_have_discarded, stage_revision};
 
 /// The first backoff after an attempt that left work.
 const BACKOFF: Duration = Duration::from_millis(500);

@@ -31,14 +31,14 @@ use crate::{
 };
 
 mod baseline;
+mod counts;
 mod pause;
 mod repair;
 mod summary;
 mod watch;
 
-pub use baseline::Purpose;
+pub use counts::{Repaired, Runs};
 pub use pause::Complete;
-pub use repair::{Repaired, Runs};
 pub use summary::{is_complete, names};
 
 pub use crate::error::ComparisonError;
@@ -61,6 +61,16 @@ pub struct Check {
     /// Whether this cluster may declare a partial target complete.
     can_vouch: bool,
     has_repeated_deletions: bool,
+}
+
+/// What a comparison is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Its result is only shown.
+    Report,
+    /// It decides a switchover. The stored result is then used only if the target can prove that it
+    /// has not reloaded its database since, which Temporal clusters and releases before 0.3.0 cannot.
+    Switchover,
 }
 
 /// Which runs have been compared.

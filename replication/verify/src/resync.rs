@@ -21,6 +21,7 @@ mod meters;
 mod repairs;
 mod round;
 mod schedule;
+mod standing;
 
 pub use context::ResyncDeps;
 

@@ -17,7 +17,7 @@ use proto_messages::meridian::record::v1::{
 };
 use tokio::time::Instant;
 
-use self::{lag::Lag, passes::PassTurns, pending::PendingRun, settings_diff::SettingsDiff};
+use self::{lag::Lag, pending::PendingRun, settings_diff::SettingsDiff, turns::PassTurns};
 use crate::{basis::Basis, key::Key, results::is_of_databases};
 
 mod backoff;
@@ -34,10 +34,11 @@ mod request;
 mod settings_diff;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 pub(crate) use self::{
     backoff::Backoff,
-    call::{Call, Comparison, Due, Priority, Rechecked, Response, Runs},
+    call::{Call, Comparison, Due, Rechecked, Response, Runs},
     changes::{Polled, RoundLimits, SilentShards},
     namespace_check::RemoteNamespace,
     passes::{Rates, Step},
@@ -58,6 +59,13 @@ pub(crate) enum Mode {
     Standing,
     /// It verifies one namespace up to now, for a command that sets the deadline.
     Request(Priority),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    Foreground,
+    /// The calls yield to clients.
+    Background,
 }
 
 /// Where a namespace is active.

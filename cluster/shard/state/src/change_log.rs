@@ -21,11 +21,12 @@ mod entries;
 mod lineage;
 mod stored;
 mod watches;
+mod watching;
 
 pub use entries::{ChangeSource, RunChange, RunCount};
 pub use lineage::LogPosition;
 pub use stored::{StoredChange, StoredLog};
-pub use watches::ChangedRuns;
+pub use watching::ChangedRuns;
 
 use entries::{DEFER_MAX, Entries};
 use lineage::Lineage;

@@ -10,22 +10,7 @@ use replication_peer::{ledger::copy_to_writer, wire::ErasedEvents};
 use tonic::Status;
 
 use super::{holds, lateness::is_late, runs};
-use crate::apply::{
-    absorb::Work,
-    context::{Applier, ApplyTarget},
-    error::ApplyError,
-};
-
-/// Whether a run that `work` is about to create may have entries from [`Applier::record_discarded`].
-/// Only a run from before a failover has late events, so no other costs a read.
-pub(in crate::apply) async fn may_have_discarded(
-    at: &ApplyTarget,
-    work: &Work,
-) -> Result<bool, ApplyError> {
-    let is_older = |first: &VersionItem| first.version < at.namespace.failover_version;
-    Ok(work.items.first().is_some_and(is_older)
-        && at.shard.deleted_under(&work.key.run_id).await?.is_some())
-}
+use crate::apply::context::{Applier, ApplyTarget};
 
 impl Applier {
     /// Records late events that are dropped because their run was deleted here.

@@ -18,6 +18,7 @@ use super::{
     runs,
 };
 use crate::apply::{
+    absorb::Work,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
     status,
@@ -79,6 +80,14 @@ impl Placement {
         }
         Ok(())
     }
+}
+
+/// Whether a run that `work` is about to create may have entries from [`Applier::record_discarded`].
+/// Only a run from before a failover has late events, so no other costs a read.
+pub(crate) async fn may_have_discarded(at: &ApplyTarget, work: &Work) -> Result<bool, ApplyError> {
+    let is_older = |first: &VersionItem| first.version < at.namespace.failover_version;
+    Ok(work.items.first().is_some_and(is_older)
+        && at.shard.deleted_under(&work.key.run_id).await?.is_some())
 }
 
 /// Stages a revision of the entries of the run's workflow id, if the run exists.

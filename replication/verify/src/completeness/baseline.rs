@@ -9,7 +9,7 @@ use proto_messages::meridian::record::v1::{VerificationNamespace, VerificationSh
 use proto_replication::meridian::replication::v1::ShardProgress;
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, Coverage, Runs};
+use super::{Check, ComparisonError, Coverage, Purpose, Runs};
 use crate::{
     basis::{self, Basis},
     driver::Driver,
@@ -20,16 +20,6 @@ use crate::{
 
 const SHARD_MOVE_TIMEOUT: Duration = Duration::from_secs(3);
 const SHARD_MOVE_POLL: Duration = Duration::from_millis(50);
-
-/// What a comparison is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// Its result is only shown.
-    Report,
-    /// It decides a switchover. The stored result is then used only if the target can prove that it
-    /// has not reloaded its database since, which Temporal clusters and releases before 0.3.0 cannot.
-    Switchover,
-}
 
 /// The part of a stored result that a comparison starts from.
 struct Baseline {

@@ -5,40 +5,13 @@ use std::{num::NonZeroU32, time::Duration};
 use replication_peer::comparison::PAGE;
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, Coverage};
+use super::{Check, ComparisonError, Coverage, Repaired, Runs};
 use crate::verifier::{DIFFERING_MAX, Mode, Priority, Reread};
 
 /// A backfill resends the missing runs once it has found this many.
 const SEND_AT: usize = 1_000;
 /// Shards forget a watch that is not read for ten minutes.
 const REMIND_EVERY: Duration = Duration::from_secs(120);
-
-/// Open and closed runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Runs {
-    /// Running or paused, or not readable.
-    pub open: i64,
-    /// Within their retention.
-    pub closed: i64,
-}
-
-/// How far a repair has come.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Repaired {
-    /// The runs that were compared.
-    pub compared: Runs,
-    /// Those that the target lacked, whole or in part.
-    pub lacking: Runs,
-    /// How many of them were sent again: those that can be read here.
-    pub sent: i64,
-}
-
-impl Runs {
-    /// Both kinds.
-    pub fn all(self) -> i64 {
-        self.open + self.closed
-    }
-}
 
 impl Check {
     /// Resends the missing runs and returns their number. Skips runs that are unreadable in this

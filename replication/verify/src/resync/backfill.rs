@@ -11,26 +11,18 @@ use proto_ids::ClusterName;
 use tokio::time::Instant;
 
 use super::{
-    context::{Context, ScopedTask},
+    context::Context,
     meters::Known,
-    schedule::Standing,
+    standing::{Backfill, Standing},
 };
 use crate::{
     completeness::Repaired,
     settings::{RUNS_PER_SECOND, cluster_rate},
-    verifier::{ActiveIn, Backoff, FINDINGS_MAX, NamespaceState},
+    verifier::{ActiveIn, FINDINGS_MAX, NamespaceState},
 };
 
 /// The longest pause between two backfills of a namespace.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-
-/// The backfills of one namespace.
-#[derive(Default)]
-pub(super) struct Backfill {
-    job: Option<ScopedTask>,
-    pub progress: Arc<Mutex<Known>>,
-    next: Backoff,
-}
 
 impl Standing {
     /// Starts and ends backfills. `needs_resync` is whether any shard has dropped tasks that the

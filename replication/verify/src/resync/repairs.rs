@@ -6,7 +6,7 @@ use namespaces::Namespace;
 use proto_replication::meridian::replication::v1::RepairRunRequest;
 use tokio::time::Instant;
 
-use super::schedule::Standing;
+use super::standing::Standing;
 use crate::{
     error::ComparisonError,
     key::{Key, execution_of, key_of},

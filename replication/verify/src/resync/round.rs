@@ -14,7 +14,7 @@ use replication_peer::remotes;
 use schema_store::StoreError;
 use tokio::time::Instant;
 
-use super::{backfill::Backfill, schedule::Standing};
+use super::standing::{Backfill, Standing};
 use crate::{
     error::ComparisonError,
     progress,

@@ -3,14 +3,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use proto_ids::{ClusterName, NamespaceId, Timestamp};
+use proto_ids::{ClusterName, Timestamp};
 use proto_messages::meridian::record::v1::{
     VerificationRecord, verification_pass::Kind as PassKind,
 };
 use schema_store::StoreError;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{backfill::Backfill, context::Context, meters::Known};
+use super::{context::Context, meters::Known, standing::Standing};
 use crate::{
     completeness::{Repaired, Runs},
     driver::Driver,
@@ -25,23 +25,6 @@ const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(30);
 const BACKLOG_PAUSE: Duration = Duration::from_millis(50);
 /// How often a record is written whose only changes are its times and the slow pass's cursor.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
-
-/// The standing verification against one remote cluster. One task owns it, so a stored record never
-/// has a position whose changes are still being compared.
-pub(super) struct Standing {
-    pub context: Arc<Context>,
-    pub driver: Driver,
-    /// The record in the store, and when this task wrote it.
-    pub saved: VerificationRecord,
-    pub saved_at: Option<Instant>,
-    pub backfills: BTreeMap<NamespaceId, Backfill>,
-    /// Chooses the namespace that is named in the request for the remote cluster's progress.
-    pub probe_index: usize,
-    /// Set while the remote cluster is known not to report its progress.
-    pub skip_probes_until: Option<Instant>,
-    /// When runs were replaced during the last minute.
-    pub replacements: Vec<Instant>,
-}
 
 pub(super) async fn verify_forever(context: Arc<Context>, cluster: ClusterName) {
     let deps = &context.deps;

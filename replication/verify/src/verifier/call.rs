@@ -8,7 +8,7 @@ use proto_messages::meridian::record::v1::{VerificationPass, verification_pass::
 use proto_replication::meridian::replication::v1::{ComparedRun, RunStanding};
 use tokio::time::Instant;
 
-use super::Verifier;
+use super::{Priority, Verifier};
 use crate::{error::ComparisonError, key::Key, scan::Listed};
 
 pub(crate) enum Call {
@@ -24,13 +24,6 @@ pub(crate) enum Response {
     Listed(Page, Listed),
     Compared(Comparison, Result<Vec<ComparedRun>, ComparisonError>),
     Rechecked(NamespaceId, Result<Rechecked, ComparisonError>),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Priority {
-    Foreground,
-    /// The calls yield to clients.
-    Background,
 }
 
 pub(crate) struct Page {

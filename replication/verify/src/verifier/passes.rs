@@ -41,16 +41,6 @@ pub(crate) struct Rates {
     pub hosts: usize,
 }
 
-/// When the next page may be read. The fast passes share one rate and take turns, except that a
-/// rescan goes first.
-pub(super) struct PassTurns {
-    fast: Instant,
-    slow: Instant,
-    last_index: usize,
-    /// The cost of the last page, in compared runs. `None` if no shard could be listed.
-    last_cost: Option<f64>,
-}
-
 pub(crate) enum Step {
     /// Make the call, and then pass the turn to [`Verifier::end_turn`].
     Read(Call, Turn),
@@ -65,24 +55,6 @@ pub(crate) struct Turn {
     index: usize,
     began: Instant,
     rate: f64,
-}
-
-impl PassTurns {
-    pub fn new(now: Instant) -> Self {
-        Self {
-            fast: now,
-            slow: now,
-            last_index: 0,
-            last_cost: None,
-        }
-    }
-
-    fn of(&mut self, kind: PassKind) -> &mut Instant {
-        match kind {
-            PassKind::Scheduled => &mut self.slow,
-            _ => &mut self.fast,
-        }
-    }
 }
 
 impl Verifier {
