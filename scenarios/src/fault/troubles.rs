@@ -195,7 +195,7 @@ async fn supervise(cluster: &mut Cluster) -> anyhow::Result<()> {
         cluster.start()?;
         match cluster.wait_ready().await {
             Ok(()) => return Ok(()),
-            // It is started again after the next step of load, or when its store is mended.
+            // It is started again after the next step of load, or when its store is repaired.
             Err(_) if starts == STARTS_MAX && cluster.is_hurt => return Ok(()),
             Err(error) if starts == STARTS_MAX => return Err(error),
             Err(_) => tokio::time::sleep(Duration::from_secs(1)).await,
