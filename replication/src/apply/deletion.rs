@@ -57,30 +57,28 @@ impl Applier {
         {
             return Box::pin(decide_deletion(at, key, version)).await;
         }
-        let is_from_standby = !at.namespace.is_active_in(&at.source);
-        // Even if the source is active again, this cluster may have been active in between, and have
-        // resent the run to a third cluster that had already applied the deletion.
-        let may_be_resent =
-            2 < at.namespace.clusters.len() && version < at.namespace.failover_version;
-        let is_late = (is_from_standby || may_be_resent)
-            && !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
-        if is_late {
+        if !is_late(at, version) {
+            let deleted = at.shard.delete_run_for_good(key).await;
+            return deleted.map(|()| Outcome::Applied).map_err(status::shard);
+        }
+        let has_copy = !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
+        if has_copy {
             Box::pin(self.forward_deletion(at, key)).await?;
         }
-        let may_be_kept = is_late && is_from_standby;
-        let removal = may_be_kept.then(|| at.shard.begin_removal());
+        let removal = has_copy.then(|| at.shard.begin_removal());
         let deleted = at.shard.delete_run_for_good(key).await;
         deleted.map_err(status::shard)?;
         if let Some(removal) = removal {
             // The active cluster's stored verification result may still count this copy.
             removal.finish_with_loss();
-            self.fetch_if_kept(at, key).await;
         }
+        // Also without a copy: an earlier attempt may have deleted it, and have died before it asked.
+        Box::pin(self.fetch_if_kept(at, key)).await;
         Ok(Outcome::Applied)
     }
 
-    /// Asks the active cluster to resend a run that a standby's deletion has removed here. A third
-    /// cluster may have received the active cluster's resent copy before that deletion.
+    /// Asks the active cluster to resend a run that a late deletion has removed here, if it has kept
+    /// the run. Its own resend may have arrived before that deletion.
     pub(super) async fn fetch_if_kept(&self, at: &ApplyTarget, key: &RunKey) {
         let active = &at.namespace.active_cluster;
         if *active == self.deps().clusters.current_name() || mutant::is(Mutant::KeptRunNotResent) {
@@ -182,6 +180,16 @@ impl Applier {
         });
         remotes.admin(cluster)?.add_tasks(resend).await.map(drop)
     }
+}
+
+/// Whether a failover has followed the deletion, so that the active cluster may have the run.
+fn is_late(at: &ApplyTarget, version: FailoverVersion) -> bool {
+    // A Temporal cluster's deletion may have no version.
+    let may_have_version = version != FailoverVersion::default() || 2 < at.namespace.clusters.len();
+    // Even if the source is active again, this cluster may have been active in between. It may then
+    // have sent the run back to the source, or to a third cluster that had applied the deletion.
+    let predates_failover = may_have_version && version < at.namespace.failover_version;
+    predates_failover || !at.namespace.is_active_in(&at.source)
 }
 
 /// Decides on another cluster's deletion in the active cluster.
