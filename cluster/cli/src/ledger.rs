@@ -20,7 +20,9 @@ use read::Coverage;
 pub enum LedgerCommand {
     /// Summarize the ledger: lost writes, repeated activities, reopened workflows, stale workers.
     ///
-    /// Exits with 3 unless this cluster can confirm that the ledger is complete. JSON output has every matching entry.
+    /// Exits with 3 unless this cluster can account for every acknowledged write. After an
+    /// automatic failover, it can do that before the old cluster has reported its entries. JSON
+    /// output has every matching entry.
     Show {
         #[command(flatten)]
         query: Query,
