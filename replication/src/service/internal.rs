@@ -82,11 +82,14 @@ impl ReplicationApplyService for ReplicationHost {
                 .streams_only
                 .then(|| standing::writes(&shard))
                 .flatten();
-            let stands = standing::of(self, &shard, &request.remote_clusters, pages).await;
+            let clusters = &request.remote_clusters;
+            let stands = match request.pending_only {
+                true => standing::pending_only(self, &shard, clusters).await,
+                false => standing::of(self, &shard, clusters, pages).await,
+            };
             let (mut status, mut namespaces) = stands.map_err(status::shard)?;
             status.buffered_events_known = writes.is_some();
             status.writes = writes.unwrap_or_default();
-            let clusters = &request.remote_clusters;
             self.report_held(&shard, clusters, &mut status, &mut namespaces)
                 .await?;
             answer.shards.push(status);

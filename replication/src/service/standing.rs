@@ -5,11 +5,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
 use cluster_core::{Task, TaskKind};
 use cluster_shard::{Shard, ShardError};
+use namespaces::ClusterInfo;
 use proto_ids::{ClusterName, NamespaceId, TaskId, Timestamp};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
@@ -34,14 +36,10 @@ pub(super) async fn of(
     pages: usize,
 ) -> Result<(ShardStatus, Vec<NamespaceStatus>), ShardError> {
     let (now, end) = (host.now(), *shard.replication_watermark().borrow());
-    let known = host.deps.clusters.remotes();
     let mut remotes = Vec::new();
     let mut namespaces = Vec::new();
-    for remote in &known {
+    for remote in selected(host, clusters) {
         let cluster = &remote.name;
-        if !clusters.is_empty() && !clusters.iter().any(|c| c == cluster.as_str()) {
-            continue;
-        }
         let connected: BTreeSet<_> = host
             .senders
             .connected(shard.id(), cluster)
@@ -70,16 +68,7 @@ pub(super) async fn of(
                 set_aside_tasks: aside.unwrap_or(-1),
             });
             if pending.looked < end {
-                // There may be more of each.
-                let all = host.deps.registry.all().into_iter();
-                let unknown = all.filter(|n| n.lives_in(cluster));
-                let unknown = unknown.map(|n| NamespaceStatus {
-                    namespace_id: n.id.to_string(),
-                    cluster: cluster.to_string(),
-                    at_least: true,
-                    ..NamespaceStatus::default()
-                });
-                merge(&mut namespaces, unknown.collect());
+                merge(&mut namespaces, uncounted(host, cluster));
             }
             merge(&mut namespaces, by_namespace(cluster, pending, now));
         }
@@ -94,6 +83,61 @@ pub(super) async fn of(
         ..Default::default()
     };
     Ok((status, namespaces))
+}
+
+/// Like [`of`], without the readers' progress. With thousands of shards, building and sending that
+/// would be the longest part of a switchover's write pause.
+pub(super) async fn pending_only(
+    host: &ReplicationHost,
+    shard: &Shard,
+    clusters: &[String],
+) -> Result<(ShardStatus, Vec<NamespaceStatus>), ShardError> {
+    let end = *shard.replication_watermark().borrow();
+    let mut remotes = Vec::with_capacity(1);
+    let mut namespaces = Vec::new();
+    for remote in selected(host, clusters) {
+        let cluster = &remote.name;
+        for (_, reader) in shard.replication_readers_of(cluster, remote.shard_count) {
+            remotes.push(RemoteStatus {
+                cluster: cluster.to_string(),
+                ever_connected: reader.connected,
+                ..RemoteStatus::default()
+            });
+            let pending = pending(host, shard, cluster, (reader.acked, end), PAGES_ASKED).await?;
+            if pending.looked < end {
+                merge(&mut namespaces, uncounted(host, cluster));
+            }
+            if pending.first.is_some() {
+                merge(&mut namespaces, by_namespace(cluster, pending, host.now()));
+            }
+        }
+    }
+    let status = ShardStatus {
+        shard_id: shard.id().get(),
+        remotes,
+        ..ShardStatus::default()
+    };
+    Ok((status, namespaces))
+}
+
+/// The remote clusters that have these names, or all if there is no name.
+fn selected(host: &ReplicationHost, names: &[String]) -> Vec<Arc<ClusterInfo>> {
+    let mut remotes = host.deps.clusters.remotes();
+    remotes.retain(|remote| names.is_empty() || names.iter().any(|n| n == remote.name.as_str()));
+    remotes
+}
+
+/// Reports that each namespace of the cluster may have more pending tasks than were counted.
+fn uncounted(host: &ReplicationHost, cluster: &ClusterName) -> Vec<NamespaceStatus> {
+    let all = host.deps.registry.all().into_iter();
+    let shared = all.filter(|n| n.lives_in(cluster));
+    let statuses = shared.map(|n| NamespaceStatus {
+        namespace_id: n.id.to_string(),
+        cluster: cluster.to_string(),
+        at_least: true,
+        ..NamespaceStatus::default()
+    });
+    statuses.collect()
 }
 
 /// Returns the shard's writes by namespace, once it knows all its buffered events.

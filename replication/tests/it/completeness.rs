@@ -447,7 +447,7 @@ async fn tasks_of_other_namespaces_hide_nothing() {
     let status = world
         .west
         .client
-        .get_shard_replication_status(request)
+        .get_shard_replication_status(request.clone())
         .await;
     let (shard, remote) = (&status.shards[0], &status.shards[0].remotes[0]);
     assert!(remote.acked_task_id < shard.max_task_id);
@@ -460,4 +460,21 @@ async fn tasks_of_other_namespaces_hide_nothing() {
         Some((1, false))
     );
     assert_eq!(status.namespaces.len(), 1, "{:?}", status.namespaces);
+
+    // A switchover's short form has the same count, and no progress.
+    let request = GetShardReplicationStatusRequest {
+        pending_only: true,
+        ..request
+    };
+    let client = &world.west.client;
+    let short = client.get_shard_replication_status(request).await;
+    let counts = short.namespaces.iter();
+    let counts = counts.map(|n| (n.namespace_id.as_str(), n.pending_tasks, n.at_least));
+    assert_eq!(Vec::from_iter(counts), [(NAMESPACE, 1, false)]);
+    let reader = &short.shards[0].remotes[0];
+    assert_eq!(
+        (&reader.cluster, reader.ever_connected),
+        (&remote.cluster, remote.ever_connected)
+    );
+    assert_eq!(short.shards[0].max_task_time, None);
 }

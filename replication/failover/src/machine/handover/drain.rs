@@ -98,7 +98,7 @@ impl Handover {
     ) -> Result<(), Conclusion> {
         let mut checked = Instant::now();
         loop {
-            let status = timeout_at(until, self.stream_status()).await;
+            let status = timeout_at(until, self.count_pending()).await;
             let open = self.unacknowledged(&status.unwrap_or_default(), count);
             if open.is_ok_and(|open| open == 0) {
                 return Ok(());

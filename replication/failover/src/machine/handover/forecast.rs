@@ -44,6 +44,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 struct Cost {
     round_trip: Duration,
     freeze: Duration,
+    /// The count of the pending tasks, which visits every shard.
+    count: Duration,
     commit: Duration,
     lag: Duration,
 }
@@ -51,7 +53,7 @@ struct Cost {
 impl Cost {
     /// The three commits store the pause, and the activation in each cluster.
     fn pause(&self) -> Duration {
-        let sum = self.lag + self.freeze + self.round_trip * 4 + self.commit * 3;
+        let sum = self.lag + self.freeze + self.count + self.round_trip * 4 + self.commit * 3;
         sum.max(Duration::from_millis(10))
     }
 }
@@ -67,13 +69,17 @@ impl Handover {
         self.judge(&evidence)?;
         // This also stops the target from collecting batches, which would add to the lag and the pause.
         self.rehearse_freeze().await?;
-        let streams = self.measure_lag().await?;
+        let began = Instant::now();
+        let pending = self.count_pending().await;
+        let count = began.elapsed();
+        let streams = self.measure_lag(&pending).await?;
         let lag = streams.lag;
         evidence.streams = Ok(streams);
         self.judge(&evidence)?;
         let cost = Cost {
             round_trip: evidence.target.probe.clone()?.round_trip,
             freeze: self.rehearse_freeze().await?,
+            count,
             commit: self.store_write().await?,
             lag,
         };
@@ -209,8 +215,11 @@ impl Handover {
     }
 
     /// Returns the lag of streams that have passed their check.
-    async fn measure_lag(&mut self) -> Result<Streams, Conclusion> {
-        let mut lag = self.lag(&self.stream_status().await);
+    async fn measure_lag(
+        &mut self,
+        pending: &GetShardReplicationStatusResponse,
+    ) -> Result<Streams, Conclusion> {
+        let mut lag = self.lag(pending);
         // Another namespace's stuck task delays acknowledgements, but not this namespace's writes.
         if self.completeness.is_some()
             && MEASURE_ABOVE.min(self.max_pause / 2) < lag
@@ -227,8 +236,13 @@ impl Handover {
     }
 
     async fn connected_shards(&self) -> usize {
-        let shards = self.stream_status().await.shards;
-        let connected = shards.iter().filter(|shard| {
+        let request = GetShardReplicationStatusRequest {
+            remote_clusters: vec![self.to.to_string()],
+            ..Default::default()
+        };
+        let client = &self.cluster.shards;
+        let status = client.get_shard_replication_status(request).await;
+        let connected = status.shards.iter().filter(|shard| {
             let mut readers = shard.remotes.iter();
             readers.any(|reader| reader.cluster == self.to.as_str() && reader.connected)
         });
@@ -280,11 +294,11 @@ impl Handover {
         Ok(began.elapsed() * READS_PER_WRITE)
     }
 
-    /// Returns each shard's replication progress to the target.
-    pub(super) async fn stream_status(&self) -> GetShardReplicationStatusResponse {
+    /// Counts each namespace's tasks that the target has not acknowledged.
+    pub(super) async fn count_pending(&self) -> GetShardReplicationStatusResponse {
         let request = GetShardReplicationStatusRequest {
-            shard_ids: Vec::new(),
             remote_clusters: vec![self.to.to_string()],
+            pending_only: true,
             ..Default::default()
         };
         let shards = &self.cluster.shards;
