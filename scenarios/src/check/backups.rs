@@ -21,9 +21,7 @@ pub(crate) struct Restore {
     pub time: RestoreTime,
     /// Those of the surviving and the deleted runs that the copy has.
     pub histories: Histories,
-    /// Whether the server has warned that deleted runs may be missing.
-    pub has_warning: bool,
-    /// The runs that the server has reported as incomplete.
+    /// The runs that the server has reported as incomplete. An empty key stands for unknown runs.
     pub incomplete: BTreeSet<RunKey>,
 }
 
@@ -165,7 +163,8 @@ impl Comparison<'_> {
                 .saturating_sub(self.case.clocks_differ_ms),
         );
         let existed = calls.iter().any(is_start) && self.restore.time.get() < requested;
-        let is_reported = self.restore.has_warning || self.restore.incomplete.contains(key);
+        let incomplete = &self.restore.incomplete;
+        let is_reported = incomplete.contains(key) || incomplete.contains(&RunKey::default());
         (existed && !exists && !is_reported).then_some("is missing, but was deleted only later")
     }
 
@@ -226,7 +225,6 @@ mod tests {
             name: "copy".to_owned(),
             time,
             histories: case(events).clusters.remove(0),
-            has_warning: false,
             incomplete: BTreeSet::new(),
         };
         restores_match(&case(good()), Ok(vec![restore])).passed

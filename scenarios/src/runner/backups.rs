@@ -154,7 +154,6 @@ async fn restore(
         name: name.to_owned(),
         time: at.unwrap_or(RestoreTime::During(latest)),
         histories: reading::histories(&copied, &runs).await,
-        has_warning: !progress.warnings.is_empty(),
         incomplete: incomplete
             .map(|run| (run.workflow_id, run.run_id))
             .collect(),

@@ -122,13 +122,6 @@ impl Plan {
             ))
         })?;
         let base_end = times::from_wire(base.end_time);
-        if time < base_end {
-            warnings.push(format!(
-                "the backup was interrupted around that time, so the runs that were deleted between \
-                 then and {} are missing, as are any writes that a forced failover had left behind",
-                times::text(base_end)
-            ));
-        }
         let settings = read_settings(&objects, chain, base, time, &mut warnings).await?;
         let mut progress = CopyProgress {
             segments: Some(SegmentRange {
@@ -143,6 +136,9 @@ impl Plan {
         };
         if chain.is_partial {
             note_incomplete(&mut progress, vec![unknown_runs(chain)]);
+        }
+        if time < base_end {
+            note_incomplete(&mut progress, vec![runs_deleted_in_gap(base_end)]);
         }
         Ok(Self {
             source: CopySource {
@@ -174,6 +170,19 @@ fn unknown_runs(chain: &Manifest) -> IncompleteRun {
              runs. An earlier or a later time may have them",
             chain.cluster,
             times::text(times::from_wire(chain.start_time))
+        ),
+        ..IncompleteRun::default()
+    }
+}
+
+/// Stands for the runs that a chain's first base could no longer read.
+fn runs_deleted_in_gap(base_end: Timestamp) -> IncompleteRun {
+    IncompleteRun {
+        cause: format!(
+            "the backup started over after that time, as it does when the active cluster changes. \
+             The runs that were deleted before {} may be missing, as may writes that were never \
+             replicated. An earlier time may have them",
+            times::text(base_end)
         ),
         ..IncompleteRun::default()
     }

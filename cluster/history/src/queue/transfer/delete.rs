@@ -39,7 +39,7 @@ pub async fn requested(
     };
     let version_before = failover_version();
     if mode == ExecutionMode::Active {
-        if waits_for_backup(deps, shard, task) {
+        if waits_for_backup(deps, shard, task).await {
             return Outcome::Retry(LATER);
         }
         match close::close(deps, shard, &task.run).await {
@@ -71,12 +71,20 @@ pub async fn requested(
 
 /// A backup reads a run some seconds after it has changed. If the run were gone by then, a restore
 /// could not reach the moment before its deletion. A backup that is stuck delays it only briefly.
-fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bool {
+async fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bool {
     let namespace = deps.registry.by_id(&task.run.namespace_id);
+    let Some(namespace) = namespace.filter(|namespace| namespace.backup().is_some()) else {
+        return false;
+    };
     let now = Timestamp::from_nanos(deps.clock.now_nanos());
-    namespace.is_some_and(|namespace| namespace.backup().is_some())
-        && now.since(task.at) < FINAL_BACKUP_WITHIN
-        && shard.awaits_backup(&task.run)
+    if FINAL_BACKUP_WITHIN <= now.since(task.at) || !shard.awaits_backup(&task.run) {
+        return false;
+    }
+    // After a failover, the cluster that accepted the request removes its copy without waiting.
+    // If this cluster waited, its verification would report that copy as missing, and resend it.
+    let accepted_under = shard.read(&task.run, |run| run.execution_info.deletion_version);
+    !namespace.is_replicated()
+        || (accepted_under.await).map_or(true, |version| version == namespace.failover_version)
 }
 
 /// Whether a later active cluster has continued the run since the request. That cluster keeps the
