@@ -232,7 +232,11 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     }
     let now = Timestamp::try_from(inside::now())?;
     shown.retain(|s| args.wants(s, now));
-    let shown = &shown[shown.len().saturating_sub(args.limit)..];
+    let (omitted, shown) = shown.split_at(shown.len().saturating_sub(args.limit));
+    if !omitted.is_empty() {
+        let (limit, all) = (shown.len(), shown.len() + omitted.len());
+        tell!("showing the newest {limit} of {all} entries; raise --limit to see earlier ones");
+    }
     args.global.output.print(&shown, |shown| rows(shown))
 }
 

@@ -20,6 +20,7 @@ use tonic::Code;
 use crate::{connect::Server, inside, time_bound::TimeBound};
 
 const POLL_EVERY: Duration = Duration::from_millis(250);
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The limit between two messages of a stream. The server's own limits end sooner, and name a cause.
 pub(crate) const MESSAGE_TIMEOUT: Duration = Duration::from_secs(180);
@@ -94,12 +95,13 @@ async fn follow(
         copy.namespace
     );
     let mut last_response = Instant::now();
+    let mut outages = ProgressLines::default();
     while matches!(copy.state(), CopyState::Copying | CopyState::Replaying) {
         show(&copy);
         sleep(POLL_EVERY).await;
         let (mut client, namespace) = (server.backup(), copy.namespace.clone());
         match server
-            .within(CALL_TIMEOUT, client.get_copy(CopyName { namespace }))
+            .within(POLL_TIMEOUT, client.get_copy(CopyName { namespace }))
             .await
         {
             Ok(response) => {
@@ -114,7 +116,10 @@ async fn follow(
             Err(status) if status.code() == Code::FailedPrecondition => {
                 return Err(server.backup_error("follow the copy", status));
             }
-            Err(_) if last_response.elapsed() < RECONNECT_WITHIN => {}
+            Err(status) if last_response.elapsed() < RECONNECT_WITHIN => {
+                let cause = status.message();
+                outages.show(format!("cannot read the progress ({cause}); retrying"));
+            }
             Err(status) => return Err(server.backup_error(&action, status)),
         }
     }
@@ -154,7 +159,10 @@ fn caveat_lines(
 ) -> Vec<String> {
     let mut lines = Vec::from_iter(warnings.iter().map(|warning| format!("note: {warning}")));
     if 0 < incomplete_runs {
-        let count = counted(incomplete_runs, "run");
+        let count = match listed.iter().any(|run| run.workflow_id.is_empty()) {
+            true => "some runs".to_owned(),
+            false => counted(incomplete_runs, "run"),
+        };
         lines.push(format!(
             "INCOMPLETE: {count} may be missing, or older than that time"
         ));

@@ -102,6 +102,7 @@ async def erases(cluster, uri, folder):
     await cluster.cli(f"namespace restore --from {uri} --at {orders.flag(before)} --as erased")
     assert [await exists(cluster, "erased", order) for order in ORDERS[:2]] == [False, True]
     assert "EraseWorkflowFromBackup" in (await cluster.run_cli("audit list")).stdout
+    assert "raise --limit" in (await cluster.run_cli("audit list --limit 1")).stderr
 
 
 async def exists(cluster, namespace, workflow_id):
