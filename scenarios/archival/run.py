@@ -6,6 +6,8 @@ Needs PostgreSQL, minio, openssl, libfaketime, the `temporal` CLI, botocore, gcp
 import argparse
 import asyncio
 import importlib
+import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
@@ -20,10 +22,15 @@ def main() -> int:
     parser.add_argument("tests", nargs="*", default=TESTS, help=f"any of {', '.join(TESTS)}")
     parser.add_argument("--port", type=int, default=23000, help="the first of 200 ports; a multiple of 100")
     arguments = parser.parse_args()
-    for name in arguments.tests:
-        with tempfile.TemporaryDirectory() as folder, Rig(Path(folder), arguments.port) as rig:
-            asyncio.run(importlib.import_module(f"scenarios.archival.tests.test_{name}").run(rig))
-        print(f"{name} passed", flush=True)
+    *earlier, last = arguments.tests
+    # An SDK's pollers can outlive their test, and would take tasks from the next test's servers.
+    for name in earlier:
+        line = [sys.executable, "-m", "scenarios.archival.run", "--port", str(arguments.port), name]
+        if subprocess.run(line, check=False).returncode != 0:
+            return 1
+    with tempfile.TemporaryDirectory() as folder, Rig(Path(folder), arguments.port) as rig:
+        asyncio.run(importlib.import_module(f"scenarios.archival.tests.test_{last}").run(rig))
+    print(f"{last} passed", flush=True)
     return 0
 
 
