@@ -15,7 +15,7 @@ use cluster_shard_state::{
 };
 use parking_lot::Mutex;
 use proto_ids::{
-    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, ShardId, TaskId, WorkflowId,
+    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, WorkflowId,
     maps::HashMap,
 };
 use tokio::time::Instant;
@@ -42,7 +42,8 @@ use crate::{
 pub(crate) struct TombstonesRead {
     /// Place of the last one in its queue.
     pub(crate) last: i64,
-    pub(crate) versions: HashMap<RunId, FailoverVersion>,
+    /// Each run with the failover version of its deletion.
+    pub(crate) runs: HashMap<RunId, (RunKey, FailoverVersion)>,
 }
 
 /// A shard this process owns. Cheap to clone; clones are the same shard. After the shard is lost every

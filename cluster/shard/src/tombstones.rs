@@ -11,6 +11,7 @@ use proto_ids::{
     mutant::{self, Mutant},
 };
 use schema_store::{StoreError, queue::QueueStore};
+use tokio::sync::MutexGuard;
 
 use crate::{
     error::{ReadError, ShardError, TxnError},
@@ -41,6 +42,13 @@ struct Tombstone {
     version: i64,
 }
 
+impl Tombstone {
+    fn into_deletion(self) -> (RunKey, FailoverVersion) {
+        let key = RunKey::new(self.namespace_id, self.workflow_id, self.run_id);
+        (key, self.version.into())
+    }
+}
+
 fn queue_name(shard: ShardId) -> String {
     format!("{TOMBSTONES}{shard}")
 }
@@ -65,13 +73,7 @@ async fn read_all(
     let read = rows
         .into_iter()
         .filter_map(|row| Tombstone::decode(row.data).ok());
-    let keys = read.map(|t| {
-        (
-            RunKey::new(t.namespace_id, t.workflow_id, t.run_id),
-            t.version.into(),
-        )
-    });
-    Ok(keys.collect())
+    Ok(read.map(Tombstone::into_deletion).collect())
 }
 
 impl Shard {
@@ -176,8 +178,28 @@ impl Shard {
         &self,
         run_id: &RunId,
     ) -> Result<Option<FailoverVersion>, ShardError> {
+        let read = self.read_tombstones().await?;
+        Ok(read.runs.get(run_id).map(|(_, version)| *version))
+    }
+
+    /// Returns a deleted run that had the same workflow id as `key`, with the version of its deletion.
+    pub async fn other_deleted_run(
+        &self,
+        key: &RunKey,
+    ) -> Result<Option<(RunKey, FailoverVersion)>, ShardError> {
+        let read = self.read_tombstones().await?;
+        let others = read.runs.values().filter(|(other, _)| {
+            other.workflow_id == key.workflow_id
+                && other.namespace_id == key.namespace_id
+                && other.run_id != key.run_id
+        });
+        let newest = others.max_by_key(|(other, version)| (*version, other.run_id.as_str()));
+        Ok(newest.cloned())
+    }
+
+    async fn read_tombstones(&self) -> Result<MutexGuard<'_, TombstonesRead>, ShardError> {
         let mut read = self.0.tombstones.lock().await;
-        if read.versions.len() > 2 * KEPT as usize {
+        if read.runs.len() > 2 * KEPT as usize {
             *read = TombstonesRead::default();
         }
         let (queues, name) = (&self.0.host.deps.store.queue, queue_name(self.id()));
@@ -187,11 +209,11 @@ impl Shard {
         {
             read.last = row.id;
             if let Ok(found) = Tombstone::decode(row.data) {
-                read.versions
-                    .insert(found.run_id.into(), found.version.into());
+                let (key, version) = found.into_deletion();
+                read.runs.insert(key.run_id.clone(), (key, version));
             }
         }
-        Ok(read.versions.get(run_id).copied())
+        Ok(read)
     }
 
     /// Tells other clusters again of the deletions in a namespace, or in all, as far as they are active here. Idempotent.

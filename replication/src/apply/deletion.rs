@@ -57,11 +57,14 @@ impl Applier {
         {
             return Box::pin(decide_deletion(at, key, version)).await;
         }
+        let has_copy = !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
+        if !has_copy {
+            Box::pin(self.follow_vacancy(at, key)).await?;
+        }
         if !is_late(at, version) {
             let deleted = at.shard.delete_run_for_good(key).await;
             return deleted.map(|()| Outcome::Applied).map_err(status::shard);
         }
-        let has_copy = !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
         if has_copy {
             Box::pin(self.forward_deletion(at, key)).await?;
         }
@@ -134,8 +137,8 @@ impl Applier {
         forwarded.await.map_err(|error| status::txn(error, key))
     }
 
-    /// Returns `None` if `cluster` does not have the run.
-    async fn describe_run(
+    /// Returns `None` if `cluster` does not have the run. An empty run id asks for the current run.
+    pub(super) async fn describe_run(
         &self,
         at: &ApplyTarget,
         cluster: &ClusterName,

@@ -1,7 +1,8 @@
 //! Deletions that cross failovers.
 
+use cluster_core::component::close::Terminate;
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
-use proto_replication::meridian::replication::v1::{ApplyRequest, Outcome};
+use proto_replication::meridian::replication::v1::{ApplyRequest, Outcome, run_difference::Kind};
 use replication_peer::{ledger::LedgerStore, wire::ErasedEvents};
 
 use crate::{
@@ -9,7 +10,7 @@ use crate::{
     losing_side::deliver,
     reapplying::RUN,
     scrub::{self, compare, list},
-    world::{NAMESPACE, World, key, namespace},
+    world::{Cluster, NAMESPACE, World, key, namespace},
 };
 
 #[tokio::test]
@@ -198,6 +199,53 @@ async fn the_active_cluster_repeats_the_deletion_of_a_run_that_a_comparison_show
         let has_deletion = types.any(|it| it == ReplicationTaskType::DeleteExecutionTask);
         assert_eq!(has_deletion, is_repeated);
     }
+}
+
+async fn start_and_close(cluster: &Cluster, run: &str) {
+    cluster.start("wf", run).await;
+    cluster.ask(&key("wf", run), Terminate::default()).await;
+}
+
+#[tokio::test]
+async fn a_standby_that_missed_a_deleted_run_has_no_current_run_either() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    start_and_close(west, scrub::RUN).await;
+    deliver(west, east).await;
+    start_and_close(west, RUN).await;
+    let shard = west.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    let earlier_tasks = Stream::all(west, east).await.len();
+
+    let difference = compare(west, list(east, false).await).await;
+    assert_eq!(difference, Some(Kind::NotCurrent));
+    let repeated = Stream::all(west, east).await.split_off(earlier_tasks);
+    assert_eq!(repeated.len(), 1);
+    let request = ApplyRequest {
+        shard_id: 1,
+        source_cluster: "west".into(),
+        task: repeated.into_iter().next(),
+        ..Default::default()
+    };
+    east.client.apply(request).await.unwrap();
+
+    assert_eq!(east.current("wf").await, None);
+    assert_eq!(compare(west, list(east, false).await).await, None);
+}
+
+#[tokio::test]
+async fn the_deletion_of_an_earlier_run_leaves_the_current_one() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    start_and_close(west, RUN).await;
+    start_and_close(west, scrub::RUN).await;
+    let shard = west.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    shard.repeat_deletions(None).await.unwrap();
+
+    deliver(west, east).await;
+
+    assert_eq!(east.current("wf").await.as_deref(), Some(scrub::RUN));
 }
 
 #[tokio::test]

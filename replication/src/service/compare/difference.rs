@@ -303,8 +303,24 @@ impl Comparison<'_> {
                 "it is stored as a zombie: it lost to another run of the same workflow ID".into(),
             ),
             Some(other) => Some(format!("the current run of the workflow ID is {other}")),
-            None if current.is_none() => Some("the workflow ID has no current run".into()),
+            None if current.is_none() => {
+                let repeated = Box::pin(self.repeat_displacing_deletion()).await;
+                repeated.map_err(ReadError::Shard)?;
+                Some("the workflow ID has no current run".into())
+            }
             None => None,
         })
+    }
+
+    /// If this cluster is active, and a deletion may have left the workflow id without a current run,
+    /// sends that deletion again. The standby then checks its own current run; see `apply::vacant`.
+    async fn repeat_displacing_deletion(&self) -> Result<(), ShardError> {
+        if self.own_version.is_none() || self.shard.is_held(&self.key.namespace_id) {
+            return Ok(());
+        }
+        match self.shard.other_deleted_run(&self.key).await? {
+            Some((deleted, version)) => self.shard.repeat_deletion(deleted, version).await,
+            None => Ok(()),
+        }
     }
 }
