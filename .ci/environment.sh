@@ -7,6 +7,7 @@ export GOCACHE="$CACHE/go-build" GOMODCACHE="$CACHE/go-mod" GOFLAGS=-modcacherw
 export PATH="$CACHE/programs:$PATH" PYTHON="$CACHE/venv/bin/python" PYTHONUNBUFFERED=1
 export DEBUG_BIN="$CARGO_TARGET_DIR/debug/meridian"
 export OPTIMISED_BIN="$CARGO_TARGET_DIR/simulation/meridian"
+export INSTALLED_BIN="$CACHE/installed/bin/meridian"
 unset MERIDIAN_BLESS
 # Both CLIs would otherwise connect with the variables and profiles of the user.
 unset TEMPORAL_ADDRESS TEMPORAL_API_KEY TEMPORAL_NAMESPACE TEMPORAL_PROFILE "${!TEMPORAL_TLS@}" "${!TEMPORAL_GRPC_META_@}"

@@ -62,6 +62,16 @@ seed_target() {
 # $OPTIMISED_BIN, which has assertions and mutants.
 need_optimised() { cargo build --locked --profile simulation; }
 
+# $INSTALLED_BIN, from `cargo install --git`. It runs outside the checkout, so that .cargo/config.toml
+# does not apply. `--debug` saves the optimisation, which the stages that need `optimised` cover.
+need_installed() {
+  local url="file://$PWD" commit
+  commit=$(git rev-parse HEAD)
+  (cd "$WORK" && CARGO_TARGET_DIR="$CACHE/install-target" CARGO_PROFILE_DEV_DEBUG=false \
+    cargo install --locked --git "$url" --rev "$commit" meridian --debug --root "${INSTALLED_BIN%/bin/*}")
+  rm -rf "$CACHE/install-target" "$CARGO_HOME/git"
+}
+
 # The Rust SDK has its own folder, so that its build does not lock out the stages that call cargo.
 test_sdk() {
   local folder

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
-stage waits 'the tarball and the .deb: up, a switchover and a drill outside the checkout'
-needs python tests
+# The drill limits the write pause, and a server without CPU time exceeds that limit.
+stage alone 'the tarball and the .deb: up, a switchover and a drill outside the checkout'
+needs python iproute tests
 
 run() {
   local root="$WORK/root" file
