@@ -1,4 +1,4 @@
-"""A replicated namespace announces each deletion to its standby. That must not make its backup look incomplete."""
+"""Deletions in a replicated namespace that has a backup."""
 
 from datetime import timedelta
 
@@ -17,6 +17,12 @@ async def run(rig):
     await west.retry_cli(f"namespace backup enable -n orders --to {uri}")
     await orders.start_order(await orders.connect(west, "orders"), "deleted")
     await west.retry_cli(f"namespace restore --from {uri} --dry-run")
+    await deletes_a_workflow(west, uri)
+    await deletes_the_namespace(west)
+
+
+async def deletes_a_workflow(west, uri):
+    """The cluster announces the deletion to its standby. That must not make the backup look incomplete."""
     await runs.temporal(west, "orders", "workflow", "delete", "--workflow-id", "deleted")
 
     async def is_deleted():
@@ -29,3 +35,16 @@ async def run(rig):
     for seconds in range(-3, 15):
         preview = await west.cli(f"namespace restore --from {uri} --at {orders.flag(deleted_at + timedelta(seconds=seconds))} --dry-run")
         assert preview["incomplete_runs"] == 0, preview
+
+
+async def deletes_the_namespace(west):
+    """The runs are removed after the backup has stopped, so they must not wait for it."""
+    await orders.start_order(await orders.connect(west, "orders"), "open")
+    await runs.temporal(west, "orders", "operator", "namespace", "delete", "--yes")
+
+    async def is_removed():
+        return "finished removing a deleted namespace" in west.log.read_text()
+
+    await until("the namespace is removed", is_removed, seconds=180)
+    passes = west.log.read_text().count("removing the runs of a deleted namespace")
+    assert 1 <= passes <= 10, passes

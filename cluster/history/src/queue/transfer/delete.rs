@@ -77,7 +77,9 @@ async fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask)
         return false;
     };
     let now = Timestamp::from_nanos(deps.clock.now_nanos());
-    if FINAL_BACKUP_WITHIN <= now.since(task.at) || !shard.awaits_backup(&task.run) {
+    // The backup of a deleted namespace has stopped by the time that its runs are removed.
+    let since = (namespace.deletion).map_or(task.at, |deletion| deletion.since.min(task.at));
+    if FINAL_BACKUP_WITHIN <= now.since(since) || !shard.awaits_backup(&task.run) {
         return false;
     }
     // After a failover, the cluster that accepted the request removes its copy without waiting.
