@@ -46,8 +46,8 @@ impl Shards {
         let fired = self.0.dispatcher.timers.fire_now(now, is_theirs);
         if fired > 0 {
             tracing::info!(
-                workflow_tasks = fired,
-                "timing out workflow tasks started in the previously active cluster"
+                timers = fired,
+                "firing the previously active cluster's workflow task timers early; some are for tasks that have ended"
             );
         }
     }
