@@ -173,7 +173,7 @@ impl Applier {
                     Box::pin(self.record_discarded(&at, key, &history.batches)).await?;
                 }
                 // An earlier attempt may have deleted the copy, and have died before it asked.
-                Kind::Delete => Box::pin(self.fetch_if_kept(&at, key)).await,
+                Kind::Delete => Box::pin(self.fetch_if_kept(&at, key)).await?,
                 _ => {}
             }
             return Ok(skipped("the run was deleted after a failover"));

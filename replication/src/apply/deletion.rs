@@ -76,22 +76,49 @@ impl Applier {
             removal.finish_with_loss();
         }
         // Also without a copy: an earlier attempt may have deleted it, and have died before it asked.
-        Box::pin(self.fetch_if_kept(at, key)).await;
+        Box::pin(self.fetch_if_kept(at, key)).await?;
         Ok(Outcome::Applied)
     }
 
     /// Asks the active cluster to resend a run that a late deletion has removed here, if it has kept
     /// the run. Its own resend may have arrived before that deletion.
-    pub(super) async fn fetch_if_kept(&self, at: &ApplyTarget, key: &RunKey) {
+    ///
+    /// Fails while the active cluster does not respond. Only the unacknowledged deletion records that
+    /// this cluster may be missing the run.
+    pub(super) async fn fetch_if_kept(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
         let active = &at.namespace.active_cluster;
         if *active == self.deps().clusters.current_name() || mutant::is(Mutant::KeptRunNotResent) {
-            return;
+            return Ok(());
         }
         let resend = self.request_resend(at, active, key);
-        let requested = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, resend);
-        if !matches!(requested.await, Ok(Ok(()))) {
-            tracing::info!(run = %key, remote_cluster = %active,
-                "cannot ask the active cluster whether it keeps a deleted run; the next comparison resends it if so");
+        self.ask_active(at, key, resend).await.map(drop)
+    }
+
+    /// Limits a call about a deleted run to the active cluster. Fails if the puller should retry, and
+    /// returns `None` if a retry would fail too, so that the deletion would never be applied.
+    async fn ask_active<T>(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<Option<T>, Status> {
+        let active = &at.namespace.active_cluster;
+        let response = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, call)
+            .await
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the call timed out")));
+        match response {
+            Ok(response) => Ok(Some(response)),
+            Err(error) if is_passing(&error) && self.deps().clusters.get(active).is_some() => {
+                Err(Status::unavailable(format!(
+                    "cannot ask the active cluster {active} whether it keeps the deleted run {key}: {}",
+                    error.message()
+                )))
+            }
+            Err(error) => {
+                tracing::warn!(run = %key, remote_cluster = %active, %error,
+                    "the active cluster is not registered, or refuses a call about a deleted run; the clusters may differ until the next comparison");
+                Ok(None)
+            }
         }
     }
 
@@ -102,25 +129,9 @@ impl Applier {
     /// cannot be forwarded later, because forwarding needs the local copy.
     async fn forward_deletion(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
         let active = &at.namespace.active_cluster;
-        let described = self.describe_run(at, active, key);
-        let described = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, described)
-            .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the call timed out")));
-        match described {
-            Ok(None) => {}
-            Ok(Some(_)) => return Ok(()),
-            Err(error) if is_passing(&error) && self.deps().clusters.get(active).is_some() => {
-                return Err(Status::unavailable(format!(
-                    "cannot ask the active cluster {active} whether it keeps the deleted run {key}: {}",
-                    error.message()
-                )));
-            }
-            // A retry would fail too, and the deletion would never be applied here.
-            Err(error) => {
-                tracing::warn!(run = %key, remote_cluster = %active, %error,
-                    "the active cluster is not registered, or refuses to describe a deleted run; a third cluster may keep the run");
-                return Ok(());
-            }
+        let is_missing = async { Ok(self.describe_run(at, active, key).await?.is_none()) };
+        if self.ask_active(at, key, is_missing).await? != Some(true) {
+            return Ok(());
         }
         let forward = async |txn: &mut Txn| {
             if txn.peek(&key.run_id).await?.is_some() {

@@ -94,6 +94,18 @@ async fn a_standby_forwards_a_deletion_that_is_older_than_the_last_failover() {
 
 #[tokio::test]
 async fn a_late_deletion_waits_until_the_active_cluster_responds() {
+    let east = apply_late_deletion_without_active_cluster(true).await;
+    // Only a cluster that still has the run forwards its deletion.
+    assert!(east.read("wf", RUN, |_| ()).await.is_some());
+}
+
+#[tokio::test]
+async fn a_late_deletion_that_has_removed_the_run_waits_for_the_active_cluster_too() {
+    apply_late_deletion_without_active_cluster(false).await;
+}
+
+/// Checks that the standby, which it returns, has the deletion retried.
+async fn apply_late_deletion_without_active_cluster(has_copy: bool) -> Cluster {
     let world = World::new(1, 1).await;
     let (west, east) = (world.west, world.east);
     west.start("wf", RUN).await;
@@ -106,6 +118,10 @@ async fn a_late_deletion_waits_until_the_active_cluster_responds() {
         deletion.task_type(),
         ReplicationTaskType::DeleteExecutionTask
     );
+    if !has_copy {
+        let shard = east.shard("wf").await;
+        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    }
 
     let mut of_three = namespace("west", 11);
     of_three.clusters.push("north".into());
@@ -120,8 +136,7 @@ async fn a_late_deletion_waits_until_the_active_cluster_responds() {
 
     let error = east.client.apply(request).await.unwrap_err();
     assert_eq!(error.code(), tonic::Code::Unavailable, "{error}");
-    // Only a cluster that still has the run forwards its deletion.
-    assert!(east.read("wf", RUN, |_| ()).await.is_some());
+    east
 }
 
 #[tokio::test]
