@@ -96,6 +96,12 @@ pub(crate) fn objection(policy: &Policy, uri: &str, others: &[Arc<Namespace>]) -
     ))
 }
 
+/// Whether two URIs are equal, or one is inside the other.
+pub fn uris_overlap(one: &str, other: &str) -> bool {
+    let (one, other) = (normalize(one), normalize(other));
+    one.starts_with(&other) || other.starts_with(&one)
+}
+
 /// Decodes the URI, and ends it with one slash.
 fn normalize(uri: &str) -> String {
     let decoded = percent_encoding::percent_decode_str(uri).decode_utf8_lossy();

@@ -17,6 +17,7 @@ mod policy;
 mod storage;
 mod visibility;
 
+pub use admission::uris_overlap;
 pub use backlog::{Backlog, BacklogEntry, Trigger};
 pub use backup_store::BackupStore;
 pub use error::ArchiveError;

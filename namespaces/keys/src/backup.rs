@@ -7,7 +7,8 @@ use crate::Data;
 /// The key of a [`BackupSetting`]. Only cluster admins may set it.
 pub const BACKUP_KEY: &str = "meridian.backup";
 
-const RETENTION: RangeInclusive<Duration> =
+/// The retentions that a backup can have.
+pub const BACKUP_RETENTION: RangeInclusive<Duration> =
     Duration::from_secs(60)..=Duration::from_secs(3_650 * 86_400);
 
 /// Whether a namespace is backed up.
@@ -45,7 +46,7 @@ impl BackupSetting {
         };
         let (retention, uri) = text.split_once(' ').ok_or(InvalidBackup)?;
         let retention = proto_ids::parse_duration(retention).ok_or(InvalidBackup)?;
-        if !RETENTION.contains(&retention) || !uri.contains("://") {
+        if !BACKUP_RETENTION.contains(&retention) || !uri.contains("://") {
             return Err(InvalidBackup);
         }
         Ok(Self::On(Backup {

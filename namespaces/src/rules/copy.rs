@@ -85,7 +85,8 @@ pub fn advance_copy(
     }
     if stage == CopyStage::Resumed && before.is_filling() {
         return Err(refuse(
-            "does not have all its runs yet; repeat `meridian namespace restore` to follow its progress",
+            "does not have all its runs, because its restore is running or has failed; repeat \
+             `meridian namespace restore` to finish it",
         ));
     }
     let after = Namespace {

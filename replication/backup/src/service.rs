@@ -3,6 +3,7 @@
 mod copies;
 mod erase;
 
+use cluster_archive::uris_overlap;
 use cluster_audit::{Action, Actor};
 use cluster_rpc::{origin, status};
 use cluster_runtime::TaskKind;
@@ -12,6 +13,7 @@ use proto_failover::meridian::backup::v1::{
     source::Kind,
 };
 use proto_failover_service::meridian::backup::v1::backup_service_server::BackupService;
+use proto_ids::NamespaceId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, codegen::BoxStream};
@@ -34,7 +36,7 @@ impl BackupService for Backups {
     ) -> std::result::Result<Response<PrepareBackupResponse>, Status> {
         let PrepareBackupRequest { namespace, uri } = request.get_ref();
         check_text(&[namespace, uri])?;
-        let action = action("PrepareBackup", namespace, uri.clone());
+        let action = action("PrepareBackup", namespace, format!("{namespace} to {uri}"));
         let prepare = in_storage_time(prepare(&self.0, namespace, uri));
         audited(&self.0, &actor(&request), action, prepare, |()| {
             String::new()
@@ -107,6 +109,10 @@ impl BackupService for Backups {
             ..CopyOptions::default()
         };
         let source = message.source.unwrap_or_default();
+        if !message.namespace.is_empty() {
+            check_text(&[&message.namespace])?;
+            copies::check_name(&self.0, &message.namespace, &source).await?;
+        }
         let plan = in_storage_time(Plan::resolve(&self.0, &source, &options)).await?;
         let (sender, receiver) = mpsc::channel(1);
         let deps = self.0.clone();
@@ -168,8 +174,23 @@ impl BackupService for Backups {
 async fn prepare(deps: &BackupDeps, name: &str, uri: &str) -> Result<()> {
     let namespace = deps.manager.get(&name.into()).await?;
     let objects = Objects::open(deps, uri)?;
+    check_apart(deps, &namespace.id, uri)?;
     deps.archives.prepare_backup(&objects.store).await?;
     Catalog::read(&objects).await?.check_owner(&namespace.id)
+}
+
+/// An operator removes a backup by deleting all objects below its URI, so none may contain another.
+fn check_apart(deps: &BackupDeps, id: &NamespaceId, uri: &str) -> Result<()> {
+    for other in deps.registry.all().iter().filter(|other| other.id != *id) {
+        if let Some(backup) = other.backup().filter(|b| uris_overlap(&b.uri, uri)) {
+            return Err(Error::Refused(format!(
+                "{} has the backup of another namespace ({}); choose a URI that is neither inside \
+                 it nor above it",
+                backup.uri, other.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Records an action before it starts, and then its result.

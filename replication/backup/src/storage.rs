@@ -11,7 +11,7 @@ mod names;
 mod objects;
 
 pub(crate) use self::{
-    catalog::{Catalog, Restorable},
+    catalog::{Catalog, Gap, Restorable},
     chain::{end_segment, segment_name},
     lease::ErasureLease,
     names::SegmentName,

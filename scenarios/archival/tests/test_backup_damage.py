@@ -21,9 +21,26 @@ async def run(rig):
         await orders.start_order(client, order)
     await west.cli(f"namespace backup enable -n orders --to {uri}")
     await west.retry_cli(f"namespace restore --from {uri} --dry-run")
+    await refuses_conflicts(west, uri, folder)
     await survives_a_crash(west, uri)
     await reports_damage(west, uri, max(folder.glob("*/*.runs"), key=lambda path: path.stat().st_size))
     await erases(west, uri, folder)
+
+
+async def refuses_conflicts(cluster, uri, folder):
+    await cluster.cli("namespace register -n other")
+    for line, cause in [
+        (f"backup enable -n other --to {uri}/inside", "has the backup of another namespace (orders)"),
+        (f"backup enable -n other --to file://{folder.parent}", "has the backup of another namespace (orders)"),
+        (f"backup enable -n other --to {uri}-other --retention 5s", "--retention"),
+        (f"restore --from {uri} --as other --dry-run", "never overwrites"),
+    ]:
+        result = await cluster.run_cli(f"namespace {line}")
+        assert result.returncode != 0 and cause in result.stdout + result.stderr, result
+    assert not (folder / "inside").exists()
+    await cluster.cli(f"namespace backup enable -n other --to {uri}-other")
+    await cluster.cli(f"namespace restore --from {uri} --as unused --dry-run")
+    assert f"orders to {uri}" in (await cluster.run_cli("audit list --what PrepareBackup")).stdout
 
 
 async def survives_a_crash(cluster, uri):

@@ -55,4 +55,16 @@ async def run(rig):
     for options in ["--dry-run", "--as restored"]:
         result = await east.run_cli(f"namespace restore --from {uri} --at {orders.flag(existed_at)} {options}")
         assert (result.returncode, json.loads(result.stdout)["open_runs"]) == (3, 0), result
+    await names_the_gaps(east, uri, existed_at)
     assert "resending missing runs" not in east.log.read_text(), "the verification took the deleted run for a missing one"
+
+
+async def names_the_gaps(cluster, uri, time_in_gap):
+    line = f"namespace restore --from {uri} --dry-run --at"
+    preview = json.loads((await cluster.run_cli(f"{line} {orders.flag(time_in_gap)}")).stdout)
+    assert len(preview["gaps"]) == 3, preview
+    gap = preview["gaps"][-1]
+    assert preview["incomplete"][0]["cause"].endswith(f"The last time before the gap is {gap['after_time']}"), preview
+    before, after = [await cluster.cli(f"{line} {gap[end]}") for end in ("after_time", "before_time")]
+    assert before["later_work_end_time"] == gap["after_time"], before
+    assert after["later_work_end_time"] == after["latest_time"], after

@@ -67,6 +67,7 @@ async def run(rig):
     assert orders.activity_namespaces == []
     assert before == {workflow_id: await orders.events_of(client, workflow_id) for workflow_id in WORKFLOWS}
     assert await copies(east) == []
+    assert '"rehearsal"' in (await east.run_cli("audit list --what DeleteNamespace")).stdout
 
     killed = rig.processes.spawn("rehearse", [rig.binary, "drill", "rehearse", "-n", "orders", "--wait", "5s", "--address", east.address], {})
     await until("the rehearsal starts", lambda: copies(east))

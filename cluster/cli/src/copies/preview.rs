@@ -2,11 +2,15 @@
 
 use std::process::ExitCode;
 
-use proto_failover::meridian::backup::v1::{PreviewRestoreRequest, RestorePreview, Source};
+use cluster_runtime::terminal::counted;
+use proto_failover::meridian::backup::v1::{PreviewRestoreRequest, RestorePreview};
 use serde::Serialize;
 
 use super::{CALL_TIMEOUT, IncompleteRun, MESSAGE_TIMEOUT, ProgressLines, caveat_lines};
 use crate::{Format, UNKNOWN, connect::Server, output};
+
+/// The gaps that the text form names.
+const GAPS_SHOWN: usize = 5;
 
 /// The fields are those of `RestorePreview`.
 #[derive(Debug, Serialize)]
@@ -15,6 +19,7 @@ struct Preview {
     time: String,
     earliest_time: Option<String>,
     latest_time: Option<String>,
+    gaps: Vec<Gap>,
     open_runs: i64,
     closed_runs: i64,
     schedules: i64,
@@ -23,22 +28,24 @@ struct Preview {
     later_closed_runs: i64,
     later_requests: i64,
     later_runs: i64,
+    later_work_end_time: Option<String>,
     incomplete_runs: i64,
     incomplete: Vec<IncompleteRun>,
     warnings: Vec<String>,
 }
 
+#[derive(Debug, Serialize)]
+struct Gap {
+    after_time: String,
+    before_time: String,
+}
+
 pub(super) async fn run(
     server: &Server,
-    source: Source,
-    skip_damaged: bool,
+    request: PreviewRestoreRequest,
     format: Format,
 ) -> anyhow::Result<ExitCode> {
     let failed = |status| server.backup_error("preview the restore", status);
-    let request = PreviewRestoreRequest {
-        source: Some(source),
-        skip_damaged,
-    };
     let messages = server
         .within(CALL_TIMEOUT, server.backup().preview_restore(request))
         .await;
@@ -71,6 +78,7 @@ fn describe(preview: &Preview) -> Vec<String> {
             "The backup can restore any time from {earliest} to {latest}."
         ));
     }
+    lines.extend(gap_lines(&preview.gaps));
     let row = |label: &str, count: i64| format!("  {count:>9}  {label}");
     lines.extend([
         format!(
@@ -97,11 +105,12 @@ fn describe(preview: &Preview) -> Vec<String> {
         ),
         row("runs that have started since", preview.later_runs),
     ]);
-    if preview.latest_time.is_some() {
-        lines.push(
-            "The counts of later work end at the backup's latest time, or at the next failover."
-                .to_owned(),
-        );
+    if let Some(end) = &preview.later_work_end_time {
+        lines.push(if preview.latest_time.as_ref() == Some(end) {
+            "The counts of later work end at the backup's latest time.".to_owned()
+        } else {
+            format!("The counts of later work end at a gap, at {end}. There may be much more.")
+        });
     }
     lines.extend(caveat_lines(
         &preview.warnings,
@@ -111,13 +120,36 @@ fn describe(preview: &Preview) -> Vec<String> {
     lines
 }
 
+/// Names the latest gaps.
+fn gap_lines(gaps: &[Gap]) -> Vec<String> {
+    if gaps.is_empty() {
+        return Vec::new();
+    }
+    let (earlier, shown) = gaps.split_at(gaps.len().saturating_sub(GAPS_SHOWN));
+    let count = counted(gaps.len(), "gap");
+    let mut lines = vec![format!(
+        "It has {count}, in which a restore may be missing runs:"
+    )];
+    if !earlier.is_empty() {
+        lines.push("  --output json lists the earlier ones".to_owned());
+    }
+    let line = |gap: &Gap| format!("  after {} and before {}", gap.after_time, gap.before_time);
+    lines.extend(shown.iter().map(line));
+    lines
+}
+
 impl From<RestorePreview> for Preview {
     fn from(wire: RestorePreview) -> Self {
+        let gaps = wire.gaps.iter().map(|gap| Gap {
+            after_time: output::moment(gap.after_time.as_ref()).unwrap_or_default(),
+            before_time: output::moment(gap.before_time.as_ref()).unwrap_or_default(),
+        });
         Self {
             source_namespace: wire.source_namespace,
             time: output::moment(wire.time.as_ref()).unwrap_or_default(),
             earliest_time: output::moment(wire.earliest_time.as_ref()),
             latest_time: output::moment(wire.latest_time.as_ref()),
+            gaps: gaps.collect(),
             open_runs: wire.open_runs,
             closed_runs: wire.closed_runs,
             schedules: wire.schedules,
@@ -126,6 +158,7 @@ impl From<RestorePreview> for Preview {
             later_closed_runs: wire.later_closed_runs,
             later_requests: wire.later_requests,
             later_runs: wire.later_runs,
+            later_work_end_time: output::moment(wire.later_work_end_time.as_ref()),
             incomplete_runs: wire.incomplete_count,
             incomplete: wire.incomplete.into_iter().map(Into::into).collect(),
             warnings: wire.warnings,

@@ -85,6 +85,10 @@ async fn run(mut args: RehearseArgs) -> anyhow::Result<ExitCode> {
             }),
         }),
     };
+    if args.global.connect.reason.is_empty() {
+        // In the audit log, it tells the removal of the copy from the deletion of a real namespace.
+        "rehearsal".clone_into(&mut args.global.connect.reason);
+    }
     let server = args.global.connect.connect().await?;
     let started = server
         .within(CALL_TIMEOUT, server.backup().start_copy(request))

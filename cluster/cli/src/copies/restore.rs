@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args, builder::NonEmptyStringValueParser};
 use cluster_runtime::terminal::{counted, shell_option};
 use proto_failover::meridian::backup::v1::{
-    CopyInfo, CopyName, CopyOptions, CopyState, StartCopyRequest, source::Kind,
+    CopyInfo, CopyName, CopyOptions, CopyState, PreviewRestoreRequest, StartCopyRequest,
+    source::Kind,
 };
 use serde::Serialize;
 
@@ -80,9 +81,15 @@ pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     };
     let source = super::source(kind, args.at)?;
     let server = args.global.connect.connect().await?;
-    let Some(namespace) = args.name.filter(|_| !args.dry_run) else {
-        return preview::run(&server, source, args.skip_damaged, args.global.output).await;
-    };
+    let namespace = args.name.unwrap_or_default();
+    if args.dry_run {
+        let request = PreviewRestoreRequest {
+            source: Some(source),
+            skip_damaged: args.skip_damaged,
+            namespace,
+        };
+        return preview::run(&server, request, args.global.output).await;
+    }
     let request = StartCopyRequest {
         namespace,
         source: Some(source),

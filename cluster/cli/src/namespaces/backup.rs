@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use cluster_runtime::terminal::counted;
-use namespaces_keys::{Backup, BackupSetting};
+use namespaces_keys::{BACKUP_RETENTION, Backup, BackupSetting};
 use proto_failover::meridian::backup::v1::{EraseWorkflowRequest, PrepareBackupRequest};
 use proto_messages::temporal::api::{
     namespace::v1::UpdateNamespaceInfo, workflowservice::v1::UpdateNamespaceRequest,
@@ -43,7 +43,7 @@ pub struct EnableArgs {
     #[arg(long, value_name = "URI", value_parser = NonEmptyStringValueParser::new())]
     pub to: String,
     /// How far back the backup can restore, from 1m to 3650d.
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = proto_ids::duration_argument)]
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = parse_retention)]
     pub retention: Duration,
     /// Where and how.
     #[command(flatten)]
@@ -99,6 +99,14 @@ pub(super) async fn run(command: BackupCommand) -> anyhow::Result<ExitCode> {
     }
 }
 
+fn parse_retention(text: &str) -> Result<Duration, String> {
+    let retention = proto_ids::duration_argument(text)?;
+    if !BACKUP_RETENTION.contains(&retention) {
+        return Err("the retention must be from 1m to 3650d".to_owned());
+    }
+    Ok(retention)
+}
+
 async fn enable(mut args: EnableArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
@@ -140,7 +148,8 @@ async fn disable(mut args: DisableArgs) -> anyhow::Result<ExitCode> {
     };
     args.global.output.print(&configured, |_| {
         vec![format!(
-            "The backup of {} is off. Its objects stay until you delete them.",
+            "The backup of {} is off. Whatever it has stored stays until you delete it, and may \
+             not have the changes of the last 30 s.",
             args.namespace
         )]
     })?;
@@ -175,7 +184,7 @@ async fn erase(args: EraseArgs) -> anyhow::Result<ExitCode> {
         .await;
     let mut messages = messages.map_err(failed)?.into_inner();
     let mut lines = ProgressLines::default();
-    lines.show("erasing; a running backup first has to reach the present".to_owned());
+    lines.show("erasing; if the backup is running, it first has to reach the present".to_owned());
     while let Some(erasure) = server
         .within(MESSAGE_TIMEOUT, messages.message())
         .await

@@ -14,7 +14,7 @@ use super::source::note_incomplete;
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},
-    storage::{Catalog, Objects, Restorable, segment_name},
+    storage::{Catalog, Gap, Objects, Restorable, segment_name},
     times,
 };
 
@@ -27,9 +27,17 @@ pub(crate) struct Plan {
     pub time: Timestamp,
     pub settings: CopiedSettings,
     /// `None` if the source is a namespace.
-    pub restorable: Option<Restorable>,
+    pub coverage: Option<Coverage>,
     /// The progress before anything is read.
     pub progress: CopyProgress,
+}
+
+/// The times that a backup has.
+pub(crate) struct Coverage {
+    pub restorable: Restorable,
+    pub gaps: Vec<Gap>,
+    /// The latest time of the chain that the copy reads.
+    pub chain_end: Timestamp,
 }
 
 impl Plan {
@@ -77,7 +85,7 @@ impl Plan {
             },
             time: time.unwrap_or(now),
             settings: namespace.copied_settings(),
-            restorable: None,
+            coverage: None,
             progress: CopyProgress {
                 warnings: Vec::from_iter(time.map(|_| warning.to_owned())),
                 ..start_with(options)
@@ -112,7 +120,7 @@ impl Plan {
             let advice = if time < restorable.earliest {
                 "That is before its first base, or older than its retention"
             } else {
-                "A running backup reaches a time within about 30 s"
+                "If the backup is still running, it reaches a time within about 30 s"
             };
             Error::Refused(format!(
                 "the backup can restore the times from {} to {}, but not {}. {advice}",
@@ -137,8 +145,11 @@ impl Plan {
         if chain.is_partial {
             note_incomplete(&mut progress, vec![unknown_runs(chain)]);
         }
+        let gaps = catalog.gaps();
         if time < base_end {
-            note_incomplete(&mut progress, vec![runs_deleted_in_gap(base_end)]);
+            let gap = gaps.iter().find(|gap| gap.before == base_end);
+            let runs = runs_deleted_in_gap(gap.map(|gap| gap.after), base_end);
+            note_incomplete(&mut progress, vec![runs]);
         }
         Ok(Self {
             source: CopySource {
@@ -148,7 +159,11 @@ impl Plan {
             },
             time,
             settings,
-            restorable: Some(restorable),
+            coverage: Some(Coverage {
+                restorable,
+                gaps,
+                chain_end: catalog.end_of(chain),
+            }),
             progress,
         })
     }
@@ -176,14 +191,17 @@ fn unknown_runs(chain: &Manifest) -> IncompleteRun {
 }
 
 /// Stands for the runs that a chain's first base could no longer read.
-fn runs_deleted_in_gap(base_end: Timestamp) -> IncompleteRun {
+fn runs_deleted_in_gap(last_before: Option<Timestamp>, base_end: Timestamp) -> IncompleteRun {
+    let mut cause = format!(
+        "that time is in a gap of the backup, such as after a change of the active cluster. The \
+         runs that were deleted before {} may be missing, as may writes that were never replicated",
+        times::text(base_end)
+    );
+    if let Some(time) = last_before {
+        cause += &format!(". The last time before the gap is {}", times::text(time));
+    }
     IncompleteRun {
-        cause: format!(
-            "the backup started over after that time, as it does when the active cluster changes. \
-             The runs that were deleted before {} may be missing, as may writes that were never \
-             replicated. An earlier time may have them",
-            times::text(base_end)
-        ),
+        cause,
         ..IncompleteRun::default()
     }
 }

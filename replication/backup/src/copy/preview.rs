@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_failover::meridian::backup::v1::RestorePreview;
+use proto_failover::meridian::backup::v1::{Gap, RestorePreview};
 use proto_ids::{Timestamp, maps::HashMap};
 use proto_messages::{
     schedule,
@@ -82,17 +82,20 @@ pub(crate) async fn preview(
         fraction: 1.0,
         source_namespace: plan.source.name.to_string(),
         time: times::to_wire(plan.time),
-        earliest_time: plan
-            .restorable
-            .and_then(|range| times::to_wire(range.earliest)),
-        latest_time: plan
-            .restorable
-            .and_then(|range| times::to_wire(range.latest)),
         incomplete_count: progress.incomplete_count,
         incomplete: progress.incomplete,
         warnings: progress.warnings,
         ..RestorePreview::default()
     };
+    if let Some(coverage) = plan.coverage {
+        preview.earliest_time = times::to_wire(coverage.restorable.earliest);
+        preview.latest_time = times::to_wire(coverage.restorable.latest);
+        preview.later_work_end_time = times::to_wire(coverage.chain_end);
+        preview.gaps.extend(coverage.gaps.iter().map(|gap| Gap {
+            after_time: times::to_wire(gap.after),
+            before_time: times::to_wire(gap.before),
+        }));
+    }
     runs.values().for_each(|run| run.add_to(&mut preview));
     Ok(preview)
 }

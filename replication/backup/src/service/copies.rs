@@ -61,6 +61,13 @@ pub(super) async fn start(deps: &BackupDeps, request: &StartCopyRequest) -> Resu
     }
 }
 
+/// Fails if [`start`] would refuse to restore `source` under this name.
+pub(super) async fn check_name(deps: &BackupDeps, name: &str, source: &Source) -> Result<()> {
+    check_request(deps, name, &CopyOptions::default())?;
+    let existing = find(deps, name).await?;
+    existing.map_or(Ok(()), |existing| check_same_restore(&existing, source))
+}
+
 pub(super) async fn get(deps: &BackupDeps, name: &str) -> Result<CopyInfo> {
     let namespace = deps.manager.get(&name.into()).await?;
     describe(&namespace, load_progress(deps, &namespace.id).await?.value)
@@ -108,12 +115,8 @@ async fn find(deps: &BackupDeps, name: &str) -> Result<Option<Arc<Namespace>>> {
     }
 }
 
-async fn continue_restore(
-    deps: &BackupDeps,
-    namespace: &Namespace,
-    source: &Source,
-    options: CopyOptions,
-) -> Result<CopyInfo> {
+/// Fails unless the namespace is a restore of `source` that has not been resumed.
+fn check_same_restore(namespace: &Namespace, source: &Source) -> Result<()> {
     let is_restore = namespace.is_inert_copy() && !namespace.is_rehearsal();
     let Some(copy) = namespace.copy.as_ref().filter(|_| is_restore) else {
         return Err(name_taken(namespace));
@@ -136,6 +139,16 @@ async fn continue_restore(
             times::text(copy.time)
         )));
     }
+    Ok(())
+}
+
+async fn continue_restore(
+    deps: &BackupDeps,
+    namespace: &Namespace,
+    source: &Source,
+    options: CopyOptions,
+) -> Result<CopyInfo> {
+    check_same_restore(namespace, source)?;
     let mut record = load_progress(deps, &namespace.id).await?;
     if namespace.is_filling() && record.value.options.is_some() {
         record.value.options = Some(options);

@@ -32,6 +32,15 @@ pub(crate) struct Restorable {
     pub latest: Timestamp,
 }
 
+/// The times between two chains, exclusive. A restore of one of them may be missing runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Gap {
+    /// The last time that the earlier chain restores.
+    pub after: Timestamp,
+    /// The end of the later chain's first base.
+    pub before: Timestamp,
+}
+
 impl Catalog {
     pub async fn read(objects: &Objects) -> Result<Self> {
         for _ in 0..LISTINGS_MAX {
@@ -128,14 +137,27 @@ impl Catalog {
         Some((chain, base))
     }
 
+    /// Returns the gaps, oldest first. [`Catalog::select`] takes a base that ended later for their times.
+    pub fn gaps(&self) -> Vec<Gap> {
+        let usable = self.usable();
+        let gaps = usable.windows(2).filter_map(|pair| {
+            let started = times::from_wire(pair[1].start_time);
+            Some(Gap {
+                after: self.end_of(pair[0]).min(millisecond_before(started)),
+                before: times::from_wire(pair[1].bases.first()?.end_time),
+            })
+        });
+        gaps.collect()
+    }
+
     /// Returns the latest time that a chain can restore. A deposed cluster advances its chain until
     /// it learns of the failover, but does not have the writes of its successor.
-    fn end_of(&self, chain: &Manifest) -> Timestamp {
+    pub fn end_of(&self, chain: &Manifest) -> Timestamp {
         let failovers = self.chains.iter().flat_map(|other| &other.failovers);
         let later = failovers.filter(|failover| chain.failover_version < failover.version);
         let times = later.map(|failover| times::from_wire(failover.time));
         let known = times.filter(|time| !time.is_zero());
-        let ends = known.map(|time| Timestamp::from_millis(time.millis() - 1));
+        let ends = known.map(millisecond_before);
         ends.fold(times::from_wire(chain.complete_time), Timestamp::min)
     }
 
@@ -146,6 +168,10 @@ impl Catalog {
         };
         self.chains.iter().filter(is_usable).collect()
     }
+}
+
+fn millisecond_before(time: Timestamp) -> Timestamp {
+    Timestamp::from_millis(time.millis() - 1)
 }
 
 fn is_valid(manifest: &Manifest, chain_id: &str) -> bool {
@@ -241,6 +267,27 @@ mod tests {
             [32, 35].map(|s| selected(&complete, s)),
             [Some((1, 0)), Some((2, 0))]
         );
+    }
+
+    #[test]
+    fn the_gaps_are_the_times_whose_base_ended_later() {
+        let catalog = catalog([
+            chain(1, 5, &[Some(10)], 30),
+            chain(2, 32, &[None], 36),
+            chain(3, 40, &[Some(45), Some(60)], 75),
+            chain(3, 70, &[Some(80)], 90),
+        ]);
+        let gaps = catalog.gaps();
+        assert_eq!(gaps.len(), 2);
+        for time in (10..=90).map(at) {
+            let (_, base) = catalog.select(time).unwrap();
+            let is_in_gap = gaps.iter().any(|gap| gap.after < time && time < gap.before);
+            assert_eq!(
+                is_in_gap,
+                time < times::from_wire(base.end_time),
+                "{time:?}"
+            );
+        }
     }
 
     #[test]

@@ -138,6 +138,9 @@ fn headline(report: &Report) -> String {
     );
     match report.wire_verdict {
         RehearsalVerdict::Passed => format!("PASSED  {of_all}"),
+        RehearsalVerdict::Failed if 0 < report.incomplete_runs => {
+            format!("FAILED  the copy is incomplete; {of_all}")
+        }
         RehearsalVerdict::Failed => format!("FAILED  {of_all}"),
         RehearsalVerdict::NothingToReplay | RehearsalVerdict::Unspecified => format!(
             "NOTHING TO REPLAY  no copied run of {} is open and has completed a workflow task",
