@@ -170,11 +170,14 @@ impl Applier {
         if self.was_too_late(&at, key, claim.highest).await? {
             match &incoming.kind {
                 Kind::History(history) => {
-                    Box::pin(self.record_discarded(&at, key, &history.batches)).await?;
+                    Box::pin(self.discard(&at, key, &history.batches)).await?;
+                }
+                Kind::State(_) | Kind::Standalone(_) => {
+                    Box::pin(self.discard(&at, key, &[])).await?;
                 }
                 // An earlier attempt may have deleted the copy, and have died before it asked.
                 Kind::Delete => Box::pin(self.fetch_if_kept(&at, key)).await?,
-                _ => {}
+                Kind::Activity(_) | Kind::Nothing | Kind::Unknown(_) => {}
             }
             return Ok(skipped("the run was deleted after a failover"));
         }
@@ -351,7 +354,7 @@ impl Applier {
         let absorbed = match done {
             Ok(Some(absorbed)) => absorbed,
             Ok(None) => {
-                Box::pin(self.record_discarded(at, &work.key, &work.batches)).await?;
+                Box::pin(self.discard(at, &work.key, &work.batches)).await?;
                 return Ok(Round::Done);
             }
             Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {

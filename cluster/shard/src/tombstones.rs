@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use namespaces::Namespace;
 use prost::Message;
 use proto_ids::{
     FailoverVersion, NamespaceId, RunId, RunKey, ShardId,
@@ -239,10 +240,19 @@ impl Shard {
         // A standby repeats the deletions that it made while active. The active cluster decides on them.
         let was_active =
             version != FailoverVersion::default() && clusters.cluster_of(version) == here;
+        let is_ours = |namespace: &Namespace| was_active || namespace.is_active_in(&here);
+        self.repeat_deletion_if(&key, is_ours).await
+    }
+
+    /// Like [`Self::repeat_deletion`], but in any role and for any cluster's deletion.
+    pub async fn repeat_deletion_if(
+        &self,
+        key: &RunKey,
+        is_wanted: impl Fn(&Namespace) -> bool,
+    ) -> Result<(), ShardError> {
         let repeat = async |txn: &mut Txn| {
-            let is_ours = txn.namespace().is_replicated()
-                && (was_active || txn.namespace().is_active_in(&here));
-            if is_ours && txn.peek(&key.run_id).await?.is_none() {
+            let is_sent = txn.namespace().is_replicated() && is_wanted(txn.namespace());
+            if is_sent && txn.peek(&key.run_id).await?.is_none() {
                 txn.repeat_deletion(&key.run_id);
             }
             Ok(())

@@ -1,6 +1,7 @@
 //! A run that a client has deleted stays deleted when the cluster that lost its role sends what it still wrote of it, or a standby
 //! what it still has. The deletion is on its way there. What the active cluster sends, or was written under a later version, is taken: that cluster has gone on with the run.
 
+use cluster_core::EventBatch;
 use cluster_shard::Txn;
 use proto_ids::{FailoverVersion, RunKey};
 use tonic::{Code, Status};
@@ -55,6 +56,30 @@ impl Applier {
         let caught_up = Box::pin(deps.registry.catch_up()).await;
         caught_up.map_err(|error| Status::unavailable(error.to_string()))?;
         Box::pin(check(at, key, version)).await
+    }
+
+    /// Drops a task that came too late for its run.
+    ///
+    /// The deletion is usually on its way to the source. But the source may have received it while
+    /// it was active, have kept the run, and be resending it with this task. Nothing else would
+    /// then make the two clusters agree.
+    pub(super) async fn discard(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+        batches: &[EventBatch],
+    ) -> Result<(), Status> {
+        Box::pin(self.record_discarded(at, key, batches)).await?;
+        // The failover that made the task late may have arrived after the task was admitted.
+        let Some(namespace) = self.deps().registry.by_id(&key.namespace_id) else {
+            return Ok(());
+        };
+        let at = ApplyTarget {
+            source: at.source.clone(),
+            namespace,
+            shard: at.shard.clone(),
+        };
+        Box::pin(self.fetch_or_delete_again(&at, key)).await
     }
 }
 

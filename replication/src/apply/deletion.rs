@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use cluster_core::{MutableState, Task, TaskKind};
 use cluster_shard::{ReadError, Txn};
+use namespaces::Namespace;
 use proto_ids::{
     ClusterName, FailoverVersion, RunKey,
     mutant::{self, Mutant},
@@ -40,8 +41,15 @@ use super::{
 };
 use crate::resend::resend_last_batch;
 
-/// How long a standby waits for the active cluster to describe a run, or to agree to resend it.
-const ACTIVE_CLUSTER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a task waits for another cluster to describe a run, or to agree to resend it.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Whether another cluster has a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PeerCopy {
+    Present,
+    Missing,
+}
 
 impl Applier {
     /// Applies a deletion that the source made under `version`.
@@ -91,32 +99,69 @@ impl Applier {
             return Ok(());
         }
         let resend = self.request_resend(at, active, key);
-        self.ask_active(at, key, resend).await.map(drop)
+        self.ask_about(active, key, resend).await.map(drop)
     }
 
-    /// Limits a call about a deleted run to the active cluster. Fails if the puller should retry, and
-    /// returns `None` if a retry would fail too, so that the deletion would never be applied.
-    async fn ask_active<T>(
+    /// Settles a run that this cluster has deleted, and that a standby still sends. Fetches the run if
+    /// the active cluster has it, and otherwise sends the deletion again.
+    ///
+    /// Either leaves a stored task. It is not enough that the active cluster has no copy now, because
+    /// the source may become active again and deliver the run to the other clusters.
+    pub(super) async fn fetch_or_delete_again(
         &self,
         at: &ApplyTarget,
         key: &RunKey,
+    ) -> Result<(), Status> {
+        // These repairs would hide the mutants from the checkers.
+        if mutant::is(Mutant::KeptRunNotResent) || mutant::is(Mutant::EarlyDeletionForgotten) {
+            return Ok(());
+        }
+        let active = &at.namespace.active_cluster;
+        if *active != self.deps().clusters.current_name() {
+            let resend = self.request_resend(at, active, key);
+            if self.ask_about(active, key, resend).await? != Some(PeerCopy::Missing) {
+                return Ok(());
+            }
+        }
+        // The task does not show how far the source has continued the run since it sent the task.
+        let describe = self.describe_run(at, &at.source, key);
+        let described = self.ask_about(&at.source, key, describe).await?.flatten();
+        let state = described.and_then(|described| described.database_mutable_state);
+        let Some(version) = state.as_ref().and_then(last_version) else {
+            return Ok(());
+        };
+        let deleted_under = at.shard.deleted_under(&key.run_id).await;
+        if deleted_under.map_err(status::shard)? < Some(version.into()) {
+            return Ok(());
+        }
+        // A restored database may have forgotten that the run came back.
+        let is_trusted = |namespace: &Namespace| !namespace.is_held_since_restore();
+        let repeated = at.shard.repeat_deletion_if(key, is_trusted).await;
+        repeated.map_err(status::shard)
+    }
+
+    /// Limits a call about a deleted run to another cluster. Fails if the puller should retry, and
+    /// returns `None` if a retry would fail too, so that the task would never be applied.
+    async fn ask_about<T>(
+        &self,
+        cluster: &ClusterName,
+        key: &RunKey,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<Option<T>, Status> {
-        let active = &at.namespace.active_cluster;
-        let response = tokio::time::timeout(ACTIVE_CLUSTER_TIMEOUT, call)
+        let response = tokio::time::timeout(PEER_TIMEOUT, call)
             .await
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("the call timed out")));
         match response {
             Ok(response) => Ok(Some(response)),
-            Err(error) if is_passing(&error) && self.deps().clusters.get(active).is_some() => {
+            Err(error) if is_passing(&error) && self.deps().clusters.get(cluster).is_some() => {
                 Err(Status::unavailable(format!(
-                    "cannot ask the active cluster {active} whether it keeps the deleted run {key}: {}",
+                    "cannot ask cluster {cluster} whether it keeps the deleted run {key}: {}",
                     error.message()
                 )))
             }
             Err(error) => {
-                tracing::warn!(run = %key, remote_cluster = %active, %error,
-                    "the active cluster is not registered, or refuses a call about a deleted run; the clusters may differ until the next comparison");
+                tracing::warn!(run = %key, remote_cluster = %cluster, %error,
+                    "the cluster is not registered, or refuses a call about a deleted run; the clusters may differ until the next comparison");
                 Ok(None)
             }
         }
@@ -130,7 +175,7 @@ impl Applier {
     async fn forward_deletion(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
         let active = &at.namespace.active_cluster;
         let is_missing = async { Ok(self.describe_run(at, active, key).await?.is_none()) };
-        if self.ask_active(at, key, is_missing).await? != Some(true) {
+        if self.ask_about(active, key, is_missing).await? != Some(true) {
             return Ok(());
         }
         let forward = async |txn: &mut Txn| {
@@ -178,21 +223,22 @@ impl Applier {
         at: &ApplyTarget,
         cluster: &ClusterName,
         key: &RunKey,
-    ) -> Result<(), Status> {
+    ) -> Result<PeerCopy, Status> {
         let remotes = &self.deps().remotes;
         let Some(described) = self.describe_run(at, cluster, key).await? else {
-            return Ok(());
+            return Ok(PeerCopy::Missing);
         };
         // A Temporal cluster applies every deletion, and does not forward it.
         if remotes.is_temporal(cluster, &key.namespace_id).await {
-            return Ok(());
+            return Ok(PeerCopy::Present);
         }
         let state = described.database_mutable_state.unwrap_or_default();
         let resend = request(AddTasksRequest {
             shard_id: described.shard_id.parse().unwrap_or_default(),
             tasks: raw_resend_tasks(key, &state),
         });
-        remotes.admin(cluster)?.add_tasks(resend).await.map(drop)
+        remotes.admin(cluster)?.add_tasks(resend).await?;
+        Ok(PeerCopy::Present)
     }
 }
 
@@ -277,19 +323,21 @@ fn resend_tasks(run: &MutableState) -> Vec<Task> {
         .collect()
 }
 
+/// The version of the last event on the current branch of another cluster's run.
+fn last_version(state: &WorkflowMutableState) -> Option<i64> {
+    let branches = state.execution_info.as_ref()?.version_histories.as_ref()?;
+    let current = usize::try_from(branches.current_version_history_index).ok()?;
+    Some(branches.histories.get(current)?.items.last()?.version)
+}
+
 /// [`resend_tasks`] for a run of another cluster, in the form that its AddTasks call takes.
 fn raw_resend_tasks(key: &RunKey, state: &WorkflowMutableState) -> Vec<add_tasks_request::Task> {
-    let last_version = || {
-        let branches = state.execution_info.as_ref()?.version_histories.as_ref()?;
-        let current = usize::try_from(branches.current_version_history_index).ok()?;
-        Some(branches.histories.get(current)?.items.last()?.version)
-    };
     let of_type = |task_type: TaskType| ReplicationTaskInfo {
         namespace_id: key.namespace_id.to_string(),
         workflow_id: key.workflow_id.to_string(),
         run_id: key.run_id.to_string(),
         task_type: task_type.into(),
-        version: last_version().unwrap_or_default(),
+        version: last_version(state).unwrap_or_default(),
         ..Default::default()
     };
     let last_event = ReplicationTaskInfo {

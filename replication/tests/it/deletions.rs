@@ -216,6 +216,38 @@ async fn the_active_cluster_repeats_the_deletion_of_a_run_that_a_comparison_show
     }
 }
 
+#[tokio::test]
+async fn the_active_cluster_repeats_the_deletion_of_a_run_whose_events_it_discards() {
+    for (is_continued, is_repeated) in [(false, true), (true, false)] {
+        let world = World::new(1, 1).await;
+        let (west, east) = (&world.west, &world.east);
+        west.start("wf", RUN).await;
+        deliver(west, east).await;
+        let shard = east.shard("wf").await;
+        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+        west.signal("wf", RUN, "kept").await;
+        let request = ApplyRequest {
+            shard_id: 1,
+            source_cluster: "west".into(),
+            task: Stream::all(west, east).await.pop(),
+            ..Default::default()
+        };
+        if is_continued {
+            world.fail_over("west", 11);
+            west.signal("wf", RUN, "later").await;
+        }
+        world.fail_over("east", 12);
+
+        let response = east.client.apply(request).await.unwrap();
+
+        assert_eq!(response.outcome(), Outcome::Skipped);
+        let tasks = Stream::all(east, west).await;
+        let mut types = tasks.iter().map(|task| task.task_type());
+        let has_deletion = types.any(|it| it == ReplicationTaskType::DeleteExecutionTask);
+        assert_eq!(has_deletion, is_repeated);
+    }
+}
+
 async fn start_and_close(cluster: &Cluster, run: &str) {
     cluster.start("wf", run).await;
     cluster.ask(&key("wf", run), Terminate::default()).await;
