@@ -245,7 +245,7 @@ async fn pull(
     })
 }
 
-/// Merges a message, or keeps it among the dead letters.
+/// Merges a message, or keeps it among the dead letters. After an error, it is pulled again.
 async fn take(
     deps: &NamespacePullerDeps,
     source: &ClusterName,
@@ -263,6 +263,10 @@ async fn take(
     })
     .await;
     let Err(refusal) = merged else { return Ok(()) };
+    // Only an operator replays a dead letter, and the message may be a failover.
+    if is_store_outage(&refusal) {
+        return Err(StoreError::Unavailable(refusal.to_string()));
+    }
     let id = deps
         .queues
         .queue_enqueue(NAMESPACE_DEAD_LETTERS, task.to_wire())
@@ -294,6 +298,15 @@ async fn take_task_queue(
         Ok(_) => {}
     }
     Ok(())
+}
+
+/// Whether the merge failed for a reason that has nothing to do with the message.
+fn is_store_outage(refusal: &Refusal) -> bool {
+    use StoreError::{Conflict, Unavailable, Unknown};
+    matches!(
+        refusal,
+        Refusal::Store(Unavailable(_) | Unknown(_) | Conflict(_)) | Refusal::Contended
+    )
 }
 
 fn is_worth_another_try(refusal: &Refusal) -> bool {

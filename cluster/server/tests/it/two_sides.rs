@@ -7,6 +7,7 @@ mod large_runs;
 mod late_deletion;
 mod ledger;
 mod losing_side;
+mod namespace_queue;
 mod nexus;
 mod pair;
 mod rebuilt;
