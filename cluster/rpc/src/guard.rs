@@ -1,4 +1,4 @@
-//! Access control of a listener. The admin, replication and audit services and changes to the cluster list are served where the
+//! Access control of a listener. The services for peers and operators, and changes to the cluster list, are served where the
 //! caller has proved who it is, or is on this machine; elsewhere they answer PERMISSION_DENIED with the way out.
 //!
 //! A handler finds who called as [`AuthenticatedPeer`] among the request's extensions, when the caller showed a
@@ -38,13 +38,14 @@ use crate::{
 };
 
 /// How the paths begin that are for peers and operators.
-const GUARDED: [&str; 6] = [
+const GUARDED: [&str; 7] = [
     "temporal.api.operatorservice.v1.OperatorService/AddOrUpdateRemoteCluster",
     "temporal.api.operatorservice.v1.OperatorService/RemoveRemoteCluster",
     proto_rpcs::ADMIN_SERVICE.name,
     "meridian.replication.v1.",
     "meridian.audit.v1.",
     "meridian.failover.v1.",
+    "meridian.backup.v1.",
 ];
 
 /// What clusters ask of one another's admin service: streams, namespaces and histories. Which namespace a request is about is
@@ -199,9 +200,9 @@ impl GuardLayer {
     fn check(&self, peer: Option<&AuthenticatedPeer>, path: &str) -> Result<(), Status> {
         if self.callers == Callers::Anybody && is_guarded(path) {
             return Err(Status::permission_denied(
-                "the admin, replication and audit services and changes to the cluster list are disabled on \
-                 this port, because it is reachable from other machines and does not authenticate callers. \
-                 Use the port in services.frontend.rpc.peerPort, or set \
+                "the admin, replication, failover, backup and audit services and changes to the cluster list \
+                 are disabled on this port, because it is reachable from other machines and does not \
+                 authenticate callers. Use the port in services.frontend.rpc.peerPort, or set \
                  global.tls.frontend.server.requireClientAuth",
             ));
         }

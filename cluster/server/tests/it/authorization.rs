@@ -186,6 +186,16 @@ pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
     rows.chain(own).collect()
 }
 
+#[test]
+fn an_unauthenticated_port_serves_no_rpc_outside_the_table() {
+    let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
+    let paths = served(&descriptors).into_iter().map(|(path, _)| path);
+    let (guarded, open): (Vec<_>, Vec<_>) = paths
+        .filter(|path| rows().all(|(public, _)| public != *path))
+        .partition(|path| cluster_rpc::guard::is_guarded(path));
+    assert!(!guarded.is_empty() && open.is_empty(), "{open:?}");
+}
+
 fn rows() -> impl Iterator<Item = (String, &'static Rpc)> {
     SERVICES.iter().flat_map(|service| {
         service
