@@ -122,7 +122,7 @@ impl Listeners {
                 let frontend = open.get(&Role::Frontend);
                 let console = ConsoleOptions {
                     cluster: config.cluster.name.clone(),
-                    shard_count: config.cluster.shards,
+                    shard_count: context.clusters.current().shard_count,
                     grpc_port: frontend.map_or(0, |(listener, _)| listener.address().port()),
                     token_header: context
                         .authorization

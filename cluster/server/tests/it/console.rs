@@ -303,6 +303,18 @@ async fn plots_have_history_when_first_opened() {
 }
 
 #[tokio::test]
+async fn plots_use_the_stored_shard_count_after_the_configured_one_was_edited() {
+    simulate();
+    let (west, east) = pair(|_| {}).await;
+    let west = west.restart(|config| config.cluster.shards *= 2).await;
+    east.connect(&west).await;
+    tokio::time::sleep(std::time::Duration::from_secs(45)).await;
+    let page = page(&west, "namespace?namespace=orders").await;
+    assert!(page.contains("Writes in west</h2><strong>0/s"), "{page}");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn the_audit_page_describes_a_failover_in_words() {
     let (west, east) = pair(|_| {}).await;
     until("east lists the failover", async || {
