@@ -127,6 +127,12 @@ impl Server {
         }
     }
 
+    /// Whether it was started, and has neither begun to serve nor failed to.
+    pub fn is_starting(&self) -> bool {
+        let state = self.running.as_ref().map(|running| running.node.lock());
+        state.is_some_and(|state| matches!(*state, State::Starting))
+    }
+
     /// Why it ended by itself.
     pub fn last_words(&self) -> String {
         match self.running.as_ref().map(|running| running.node.lock()) {

@@ -193,6 +193,11 @@ async fn supervise(cluster: &mut Cluster) -> anyhow::Result<()> {
     let mut starts = 0;
     loop {
         cluster.start()?;
+        // One frontend's response does not show that the other processes will start. A call that
+        // met a fault can fail a start seconds after that fault has ended.
+        if !cluster.is_hurt && 1 < cluster.processes.len() {
+            cluster.wait_started().await?;
+        }
         match cluster.wait_ready().await {
             Ok(()) => return Ok(()),
             // It is started again after the next step of load, or when its store is repaired.

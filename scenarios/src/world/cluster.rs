@@ -218,6 +218,21 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until each simulated process serves or has ended.
+    pub(crate) async fn wait_started(&self) -> anyhow::Result<()> {
+        let begun = Instant::now();
+        let is_starting = |process: &&Process| process.simulated().is_some_and(|s| s.is_starting());
+        while let Some(process) = self.processes.iter().find(is_starting) {
+            anyhow::ensure!(
+                begun.elapsed() < READY,
+                "process {} did not start within {READY:?}",
+                process.name
+            );
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        Ok(())
+    }
+
     /// Waits until a frontend answers; an error when a process died instead.
     pub(crate) async fn wait_ready(&mut self) -> anyhow::Result<()> {
         let begun = Instant::now();
