@@ -2,11 +2,11 @@
 //!
 //! The policy is a key of the namespace's data, so it replicates and merges like any other setting.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use async_trait::async_trait;
 use namespaces_keys::{AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, Policy, Setting};
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, Timestamp};
 
 use crate::{error::Refusal, namespace::Namespace};
 
@@ -35,6 +35,13 @@ impl Namespace {
             Setting::On(policy) => Some(policy),
             Setting::Off | Setting::Overridden => None,
         }
+    }
+
+    /// Returns how long the last forced failover still prevents an automatic one.
+    pub fn automatic_cooldown(&self, now: Timestamp) -> Option<Duration> {
+        let passed = now.since(self.last_forced_failover()?);
+        let left = self.automatic_policy()?.interval.saturating_sub(passed);
+        (!left.is_zero()).then_some(left)
     }
 
     /// Returns the other cluster of the synchronous pair, if `here` is one of the two.

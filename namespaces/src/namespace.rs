@@ -206,7 +206,7 @@ impl Namespace {
         awaited.is_none_or(|awaited| awaited == peer && self.is_active_in(here))
     }
 
-    /// Returns the time of the last failover without a handover, if it is among the last ten.
+    /// Returns the time of the last failover without a handover, if the history still has it.
     pub fn last_forced_failover(&self) -> Option<Timestamp> {
         let mut history = self.failover_history.iter();
         let (at, _) = history.find(|(_, version)| *version == self.rewind_version)?;

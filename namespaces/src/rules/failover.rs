@@ -34,11 +34,11 @@ pub(crate) fn fail_over(
     namespace.pause = Pause::None;
     raise(topology, namespace, stamp)?;
     if moved {
-        remember(namespace, stamp);
         namespace.fenced_version = None;
         if !is_handed_over {
             namespace.rewind_version = namespace.failover_version;
         }
+        remember(namespace, stamp);
     }
     Ok(())
 }
@@ -65,5 +65,9 @@ fn remember(namespace: &mut Namespace, stamp: Stamp) {
         .failover_history
         .push((stamp.now, namespace.failover_version));
     let surplus = namespace.failover_history.len().saturating_sub(HISTORY);
-    namespace.failover_history.drain(..surplus);
+    // The cooldown is counted from the forced failover's entry, so switchovers must not displace it.
+    let is_oldest_needed = namespace.failover_history[0].1 == namespace.rewind_version
+        && namespace.automatic_cooldown(stamp.now).is_some();
+    let first = usize::from(is_oldest_needed);
+    namespace.failover_history.drain(first..first + surplus);
 }

@@ -1,12 +1,13 @@
 use std::time::Duration;
 
+use namespaces_keys::{AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY};
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::namespace::v1::BadBinaries;
 
 use super::*;
 use crate::{
     Pause,
-    rules::{HANDOVER_MAX, samples},
+    rules::{HANDOVER_MAX, failover::fail_over, samples},
 };
 
 const STAMP: Stamp = Stamp {
@@ -73,6 +74,25 @@ fn failing_over_there_and_back() {
     }
     assert_eq!(namespace.failover_version.get(), 601);
     assert_eq!(namespace.failover_history[0].1.get(), 102);
+}
+
+#[test]
+fn switchovers_do_not_end_the_minimum_time_after_a_forced_failover() {
+    for (policy, is_remembered) in [("on,interval=300", true), ("on,interval=0", false)] {
+        let mut namespace = apply(&samples::global("west"), to("east")).namespace;
+        let data = &mut namespace.data;
+        data.insert(DURABILITY_KEY.into(), "sync:west,east".into());
+        data.insert(AUTOMATIC_FAILOVER_KEY.into(), policy.into());
+        for target in ["west", "east"].into_iter().cycle().take(12) {
+            let here = samples::topology(namespace.active_cluster.as_str());
+            namespace.pause = Pause::Handover { until: STAMP.now };
+            fail_over(&here, &mut namespace, &target.into(), STAMP).unwrap();
+        }
+
+        assert_eq!(namespace.last_forced_failover().is_some(), is_remembered);
+        assert_eq!(namespace.failover_history.len(), 10);
+        assert_eq!(namespace.failover_history[9].1, namespace.failover_version);
+    }
 }
 
 #[test]

@@ -100,9 +100,7 @@ impl Member {
 
     /// Returns how long the last forced failover still prevents an automatic one.
     pub fn cooldown(&self) -> Option<Duration> {
-        let at = self.namespace.last_forced_failover()?;
-        let left = self.policy.interval.saturating_sub(self.now.since(at));
-        (!left.is_zero()).then_some(left)
+        self.namespace.automatic_cooldown(self.now)
     }
 
     fn mode(&self) -> Mode {
