@@ -107,9 +107,9 @@ fn describe(preview: &Preview) -> Vec<String> {
     ]);
     if let Some(end) = &preview.later_work_end_time {
         lines.push(if preview.latest_time.as_ref() == Some(end) {
-            "The counts of later work end at the backup's latest time.".to_owned()
+            "The counts cover the later work up to the backup's latest time, and part of what followed.".to_owned()
         } else {
-            format!("The counts of later work end at a gap, at {end}. There may be much more.")
+            format!("The counts cover the later work up to a gap at {end}, and part of the gap. There may be much more.")
         });
     }
     lines.extend(caveat_lines(
