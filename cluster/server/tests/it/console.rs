@@ -308,9 +308,11 @@ async fn plots_use_the_stored_shard_count_after_the_configured_one_was_edited() 
     let (west, east) = pair(|_| {}).await;
     let west = west.restart(|config| config.cluster.shards *= 2).await;
     east.connect(&west).await;
-    tokio::time::sleep(std::time::Duration::from_secs(45)).await;
-    let page = page(&west, "namespace?namespace=orders").await;
-    assert!(page.contains("Writes in west</h2><strong>0/s"), "{page}");
+    until("the page has a write rate", async || {
+        let page = page(&west, "namespace?namespace=orders").await;
+        page.contains("Writes in west</h2><strong>0/s")
+    })
+    .await;
     stop([west, east]).await;
 }
 

@@ -15,16 +15,26 @@ use schema_store::{
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},
 };
+use tokio::{sync::Notify, time::Instant};
 
 use crate::cluster::{register, start_with_worker, start_with_worker_on, stop, until};
 
-/// Fails the updates of namespaces while it is set. Queues keep working.
+/// Longer than the retries of one merge.
+const OUTAGE: Duration = Duration::from_secs(60);
+
+/// Fails the updates of namespaces while it is on. Queues keep working.
 #[derive(Default)]
-struct FailingUpdates(AtomicBool);
+struct FailingUpdates {
+    is_on: AtomicBool,
+    refused: Notify,
+}
 
 impl Observer for FailingUpdates {
     fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
-        let fails = self.0.load(Ordering::Relaxed) && operation == "UpdateNamespace";
+        let fails = self.is_on.load(Ordering::Relaxed) && operation == "UpdateNamespace";
+        if fails {
+            self.refused.notify_one();
+        }
         fails.then(|| async { Fate::Refused }.boxed())
     }
 
@@ -47,10 +57,14 @@ async fn a_failover_outlasts_an_outage_of_the_receivers_database() {
     };
     until("east has the namespace", async || is_active("west").await).await;
 
-    failing.0.store(true, Ordering::Relaxed);
+    failing.is_on.store(true, Ordering::Relaxed);
     west.fail_over_to("east").await;
-    tokio::time::sleep(Duration::from_secs(100)).await;
-    failing.0.store(false, Ordering::Relaxed);
+    let begun = Instant::now();
+    while begun.elapsed() < OUTAGE {
+        let attempt = tokio::time::timeout(OUTAGE, failing.refused.notified()).await;
+        attempt.expect("east keeps trying to store the failover");
+    }
+    failing.is_on.store(false, Ordering::Relaxed);
 
     until("east is active", async || is_active("east").await).await;
     let dead_letters = east.store.queue.queue_read(NAMESPACE_DEAD_LETTERS, 0, 1);
