@@ -1,5 +1,6 @@
 //! The one status: the verdicts of readiness and of automatic failover, with the clusters' hosts,
-//! the backups and the last operation. It adds no check of its own.
+//! the backups and the last operation. It adds two limits of its own, for a certificate's expiry
+//! and a backup's lag. Exceeding either is reported as a problem, and changes no verdict.
 //!
 //! An operator needs it most during an outage, so all sources share one time limit. A source that is
 //! late is reported as such, and never as healthy.
