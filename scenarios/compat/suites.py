@@ -91,7 +91,9 @@ def file_name(suite: str) -> str:
 def only_here(result: dict) -> dict[str, str | None]:
     """The tests that fail on Meridian and not on Temporal Server, each with its reason, if one is known."""
     failed = sorted(set(result["meridian"]["failed"]) - set(result["temporal"]["failed"]))
-    return {test: next((known["reason"] for known in PLAN["known"] if re.search(known["tests"], test)), None) for test in failed}
+    # Unlike a waiver, a reason in a stored result explains only that run: the next run replaces it.
+    stored = result["meridian"].get("reasons", {})
+    return {test: next((known["reason"] for known in PLAN["known"] if re.search(known["tests"], test)), stored.get(test)) for test in failed}
 
 
 def table() -> str:
