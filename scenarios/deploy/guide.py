@@ -1,4 +1,4 @@
-"""Follows docs/guides/connect-clusters.md on two empty hosts, then sets up a pair with a witness and a balancer."""
+"""Follows docs/guides/production.md on empty hosts, then sets up a pair with a witness and a balancer."""
 
 import json
 import os
@@ -7,7 +7,9 @@ import shlex
 import shutil
 import ssl
 import subprocess
+import sys
 import urllib.request
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -23,10 +25,10 @@ from scenarios.deploy.sandbox import (
     wait_for,
 )
 from scenarios.harness.postgres import Postgres, postgres_server
-from scenarios.manual.page import Page, blocks
+from scenarios.manual.page import Page
 
-GUIDE = ROOT / "docs/guides/connect-clusters.md"
-COMMANDS_MAX = 6
+GUIDE = ROOT / "docs/guides/production.md"
+HOSTS = ("west", "east", "witness", "gateway-west", "gateway-east")
 PASSWORD = "a: \"#'${"
 
 
@@ -52,9 +54,9 @@ def is_ready_in_console(pair: Path, host: Host) -> bool:
     return "Protected:" in page and "unauthorized" not in page
 
 
-def run_workflows_as_client(pair: Path, host: str) -> None:
+def run_workflows_as_client(pair: Path, host: str, port: int = 7233) -> None:
     load = "--rate 4 --warmup 1s --duration 2s --workflow-pollers 4 --activity-pollers 1"
-    meridian(f"bench --address {host}:7233 -n orders {certificate(pair, 'client')} {load}")
+    meridian(f"bench --address {host}:{port} -n orders {certificate(pair, 'client')} {load}")
 
 
 def create_databases(network: Network) -> Postgres:
@@ -71,17 +73,26 @@ def create_databases(network: Network) -> Postgres:
 
 
 def follow_guide(network: Network) -> None:
-    commands = [line for block in blocks(GUIDE) for line in block.text.replace("\\\n", "").splitlines()]
-    assert len(commands) <= COMMANDS_MAX and not any(sign in line for line in commands for sign in (";", "&&", "|")), commands
+    box = network.box
     create_databases(network)
-    west, east = network.add_host("west.example.com"), network.add_host("east.example.com")
-    page = Page(GUIDE, west.home, {**network.env, "DATABASE_PASSWORD": PASSWORD}, print, [*west.enter, "bash"])
+    hosts = {name: network.add_host(f"{name}.example.com") for name in HOSTS}
+    west, east = hosts["west"], hosts["east"]
+    network.add_name("gateway.example.com", hosts["gateway-west"].address)
+    (box.folder / "mnt/backups").mkdir(parents=True)
+    box.mount(box.folder / "mnt", Path("/mnt"), "rw")
+    path = f"{Path(sys.executable).parent}:{network.env['PATH']}"
+    env = {**network.env, "PATH": path, "WEST_PASSWORD": PASSWORD, "EAST_PASSWORD": PASSWORD}
+    page = Page(GUIDE, box.folder, env, print, timeout=600)
+    # On two cores, a debug build with the guide's shard count is too slow for the live drill.
+    page.remaining = [replace(block, text=block.text.replace("--shards 512", "--shards 16")) for block in page.remaining]
     try:
         page.run_all()
-        [report] = west.home.glob("drill-reports/*/report.json")
+        [report] = box.folder.glob("drill-reports/*/report.json")
         assert json.loads(report.read_text())["verdict"] == "pass"
         assert [key.name for key in east.home.rglob("*.key")] == ["east.key"]
-        pair = west.home / "pair"
+        pair = box.folder / "pair"
+        check_protection(pair)
+        make_asynchronous(pair)
         check_access(pair, west, east)
         check_repetition(pair)
         check_renewal(pair, east)
@@ -90,8 +101,22 @@ def follow_guide(network: Network) -> None:
         check_revocation(pair, east)
     finally:
         page.close()
-        for log in (*west.home.glob("*.log"), *east.home.glob("*.log")):
-            shutil.copy(log, LOGS)
+        shutil.copy(box.folder / "shell.log", LOGS)
+
+
+def check_protection(pair: Path) -> None:
+    status = f"status -n orders --timeout 10s -o json {profile(pair, 'east')}"
+    wait_for("failover is armed", lambda: json.loads(meridian(status))["namespaces"][0]["current"] == "automatic")
+    preview = f"namespace restore --from file:///mnt/backups/orders --dry-run {profile(pair, 'east')}"
+    wait_for("east can restore the backup", lambda: meridian(preview))
+    run_workflows_as_client(pair, "gateway.example.com", 7240)
+
+
+def make_asynchronous(pair: Path) -> None:
+    """The later checks pause replication and force failovers, which automatic failover would react to."""
+    description = pair / "pair.toml"
+    description.write_text(description.read_text().replace('protection = "automatic"', 'protection = "asynchronous"'))
+    meridian(f"pair apply --reduce-protection --dir {pair}")
 
 
 def check_access(pair: Path, west: Host, east: Host) -> None:

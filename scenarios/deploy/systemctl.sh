@@ -1,11 +1,16 @@
 #!/bin/sh
-# Stands in for `systemctl --user` on a host that is only a network namespace. It runs a unit's ExecStart.
+# Stands in for `systemctl --user` on a host that is only a network namespace. It runs a unit's ExecStart,
+# with the unquoted variables of its EnvironmentFile.
 set -eu
 verb=$2
 for unit; do :; done
 name=$(basename "$unit" .service)
 
 start() {
+  variables=$(sed -n "s|^EnvironmentFile=-%h|$HOME|p" "$HOME/$name.unit")
+  if [ -f "$variables" ]; then
+    while IFS= read -r assignment; do export "${assignment?}"; done <"$variables"
+  fi
   "$(sed -n "s|^ExecStart=%h|$HOME|p" "$HOME/$name.unit")" >>"$LOGS/$(basename "$HOME").log" 2>&1 </dev/null &
   echo $! >"$HOME/$name.pid"
 }

@@ -162,7 +162,7 @@ Files:
 Keep the whole directory secret, backed up and off the servers. Certificates expire after a year;
 `meridian pair rotate` renews them.
 
-Guide: docs/guides/connect-clusters.md";
+Guide: docs/guides/production.md";
 
 pub(crate) const PAIR_APPLY: &str = "\
 Examples:
@@ -205,7 +205,7 @@ Exit codes:
   1  The verdict is another one after --timeout, or a request failed
   4  A server is still unreachable after --timeout
 
-Guide: docs/guides/connect-clusters.md";
+Guide: docs/guides/connect-by-hand.md";
 
 pub(crate) const FAILOVER: &str = "\
 Examples (west is down, so --address is a frontend of east):
