@@ -2,5 +2,9 @@
 stage busy 'the same API calls on Temporal Server and Meridian, compared'
 needs iproute debug python temporal-server temporal-cli
 
-# The servers use fixed ports, so they get a network with only a loopback device.
-run() { MERIDIAN_BIN=$DEBUG_BIN unshare --net bash -c 'ip link set lo up && exec "$@"' bash "$PYTHON" -m scenarios.compat.compat; }
+run() {
+  "$PYTHON" -m unittest discover -t . -s scenarios/compat
+  # The servers use fixed ports, so they get a network with only a loopback device.
+  MERIDIAN_BIN=$DEBUG_BIN unshare --net bash -c 'ip link set lo up && exec "$@"' bash "$PYTHON" -m scenarios.compat.compat
+  "$PYTHON" -m scenarios.compat.mutate
+}

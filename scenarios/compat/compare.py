@@ -1,85 +1,102 @@
-"""Compares two recordings and says where they differ, less what `intended.toml` gives a reason for."""
+"""Compares two recordings, and reports each difference that `intended.toml` does not excuse."""
 
-import json
-import re
-import tomllib
-from difflib import SequenceMatcher
-from pathlib import Path
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 
-INTENDED = Path(__file__).with_name("intended.toml")
-ABSENT = "(absent)"
+from scenarios.compat import intended
+from scenarios.compat.differences import Recording, Step, code_of, step_differences
+from scenarios.compat.intended import Entry
 
-
-def differences(ours, theirs, path: str = ""):
-    """Yields (path, theirs, ours) for every smallest part that differs."""
-    if isinstance(ours, dict) and isinstance(theirs, dict):
-        for key in sorted(set(ours) | set(theirs)):
-            yield from differences(ours.get(key, ABSENT), theirs.get(key, ABSENT), f"{path}.{key}".lstrip("."))
-    elif isinstance(ours, list) and isinstance(theirs, list):
-        yield from _of_lists(ours, theirs, path)
-    elif ours != theirs:
-        yield path, theirs, ours
+# Temporal 1.32 ignores the fields that these cases use, so they assert their own results.
+MERIDIAN_ONLY_PREFIX = "newer_"
+MAX_PRINTED_LENGTH = 600
 
 
-def _of_lists(ours: list, theirs: list, path: str):
-    """Items are matched by what they are, so that one event more is one difference and not one per event."""
-    name = "call" if path == "" else "eventType"
+@dataclass
+class CaseResult:
+    """The comparison of one case."""
 
-    def kinds(items):
-        return [item.get(name, "") if isinstance(item, dict) else json.dumps(item) for item in items]
-
-    for tag, a, b, c, d in SequenceMatcher(a=kinds(theirs), b=kinds(ours), autojunk=False).get_opcodes():
-        if tag == "equal" or b - a == d - c:
-            for left, right in zip(range(a, b), range(c, d)):
-                yield from differences(ours[right], theirs[left], f"{path}[{left}]")
-        else:
-            for left in range(a, b):
-                yield f"{path}[{left}]", theirs[left], ABSENT
-            for right in range(c, d):
-                yield f"{path}[{right}]", ABSENT, ours[right]
+    failures: list[str] = field(default_factory=list)
+    excused_count: int = 0
+    used_entries: set[Entry] = field(default_factory=set)
 
 
-def report(theirs: dict, ours: dict, whole: bool = True) -> bool:
-    """Prints the differences between two recordings; true if all are intended. `whole` when no case was left out."""
-    intended = tomllib.loads(INTENDED.read_text())["difference"]
-    seen, unexpected, excused = set(), 0, 0
-    failed = []
-    for name in sorted(set(theirs) | set(ours)):
-        # A case that stops early has shown nothing, even where it does so on both.
-        lines = [f"  stopped on Meridian: {step['stopped']}" for step in ours.get(name, []) if "stopped" in step]
-        for path, left, right in differences(ours.get(name, []), theirs.get(name, [])):
-            call = _call(theirs.get(name, []), path)
-            place = f"{name} {call} {path}"
-            values = f"{json.dumps(left)} -> {json.dumps(right)}"
-            reason = next((i for i, each in enumerate(intended) if _matches(each, place, values)), None)
-            if reason is None:
-                lines.append(f"  {call} {path}\n    Temporal: {_short(left)}\n    Meridian: {_short(right)}")
+def compare_case(name: str, temporal: list[Step], meridian: list[Step], entries: Sequence[Entry]) -> CaseResult:
+    """No entry excuses a case that stopped early, recorded nothing, or made different calls."""
+    result = CaseResult(failures=_incomplete("Meridian", meridian))
+    if name.startswith(MERIDIAN_ONLY_PREFIX):
+        result.failures += _unexpected_codes(meridian)
+        return result
+
+    result.failures += _incomplete("Temporal", temporal)
+    for index in range(max(len(temporal), len(meridian))):
+        call = _call_at(temporal, index)
+        if call != _call_at(meridian, index):
+            # The later steps are not counterparts, so their differences would only be noise.
+            result.failures.append(_failure(f"the calls diverge at [{index}]", call, _call_at(meridian, index)))
+            break
+        for difference in step_differences(temporal[index], meridian[index]):
+            place = f"{call} [{index}]{difference.path}"
+            matching = [entry for entry in entries if entry.excuses(f"{name} {place}", difference)]
+            if matching:
+                result.excused_count += 1
+                result.used_entries.update(matching)
             else:
-                seen.add(reason)
-                excused += 1
-        if lines:
-            print(name, *lines, sep="\n")
-            unexpected += len(lines)
-            failed.append(name)
-    if whole:
-        for number, each in enumerate(intended):
-            if number not in seen and not each.get("intermittent") and not (each["where"].startswith("^cli") and not ours.get("cli_looks")):
-                print(f"intended.toml: no such difference any more: {each['where']}")
-    print(f"{len(ours)} cases, {unexpected} differences, {excused} more that are intended")
+                result.failures.append(_failure(place, difference.temporal, difference.meridian))
+    return result
+
+
+def report(temporal: Recording, meridian: Recording, whole: bool = True, entries: Sequence[Entry] | None = None) -> bool:
+    """Prints the failures, and returns true if there are none.
+
+    `whole` means that the recordings have every case, so an entry that matched nothing is obsolete.
+    `entries` defaults to those of `intended.toml`.
+    """
+    if entries is None:
+        entries = intended.load()
+    results = {
+        name: compare_case(name, temporal.get(name, []), meridian.get(name, []), entries)
+        for name in sorted(temporal.keys() | meridian.keys())
+    }
+    failed = [name for name, result in results.items() if result.failures]
+    for name in failed:
+        print(name, *results[name].failures, sep="\n  ")
+
+    used = {entry for result in results.values() for entry in result.used_entries}
+    unused = [entry for entry in entries if whole and entry not in used and not entry.intermittent]
+    for entry in unused:
+        print(f"intended.toml: this entry matched nothing; delete it or mark it `intermittent`: {entry.where.pattern}")
+
+    failure_count = sum(len(result.failures) for result in results.values())
+    excused_count = sum(result.excused_count for result in results.values())
+    print(f"{len(results)} cases, {failure_count} differences, {excused_count} more that are intended")
     if failed:
         print("failed:", *failed)
-    return unexpected == 0
+    return bool(results) and not failed and not unused
 
 
-def _matches(each: dict, place: str, values: str) -> bool:
-    return bool(re.search(each["where"], place) and re.search(each.get("values", ""), values))
+def _incomplete(server: str, steps: list[Step]) -> list[str]:
+    if not steps:
+        return [f"recorded nothing on {server}"]
+    return [f"stopped on {server}: {step['stopped']}" for step in steps if "stopped" in step]
 
 
-def _call(steps: list, path: str) -> str:
-    number = re.match(r"\[(\d+)\]", path)
-    return steps[int(number[1])].get("call", "") if number and int(number[1]) < len(steps) else ""
+def _unexpected_codes(steps: list[Step]) -> list[str]:
+    """Without Temporal's result, a call must succeed unless the case expects an error."""
+    return [
+        f"{step['call']} [{index}] returned {code_of(step)}, expected {step.get('expected', 'OK')}"
+        for index, step in enumerate(steps)
+        if "call" in step and code_of(step) != step.get("expected", "OK")
+    ]
 
 
-def _short(value) -> str:
-    text = value if isinstance(value, str) else json.dumps(value)
-    return text if len(text) < 600 else text[:600] + "…"
+def _call_at(steps: list[Step], index: int) -> str:
+    return str(steps[index].get("call", "(stopped)")) if index < len(steps) else "(no call)"
+
+
+def _failure(place: str, temporal: str, meridian: str) -> str:
+    return f"{place}\n    Temporal: {_shorten(temporal)}\n    Meridian: {_shorten(meridian)}"
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= MAX_PRINTED_LENGTH else text[:MAX_PRINTED_LENGTH] + "…"

@@ -10,7 +10,8 @@ from pathlib import Path
 if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
-from scenarios.compat import servers
+from scenarios.compat import intended, servers
+from scenarios.compat.compare import MERIDIAN_ONLY_PREFIX, report
 from scenarios.harness.process import listening
 from scenarios.python.program import run_and_exit
 from scenarios.compat.servers import CACHE
@@ -28,7 +29,7 @@ SETTINGS = dict.fromkeys(SWITCHES, True) | {
 SETTINGS["component.nexusoperations.retryPolicy.initialInterval"] = "4s"
 
 
-async def record(address: str, only: str) -> dict:
+async def record(address: str, only: str, is_temporal: bool) -> dict:
     """Plays the cases against a server, in a new namespace."""
     import logging
     import uuid
@@ -44,7 +45,7 @@ async def record(address: str, only: str) -> dict:
     namespace = "compat-" + uuid.uuid4().hex[:8]
     client = await servers.with_namespace(address, namespace, ATTRIBUTES)
 
-    names = [name for name in steps.CASES if only in name]
+    names = [name for name in steps.CASES if only in name and not (is_temporal and name.startswith(MERIDIAN_ONLY_PREFIX))]
     at_once = asyncio.Semaphore(8)
 
     async def play(name: str):
@@ -62,13 +63,17 @@ def served(name: str, port: int, only: str) -> Path:
     """Starts a server, records the cases, stops it."""
     print(f"{name} on port {port}", flush=True)
     with listening(servers.command(name, SETTINGS, port), CACHE / f"{name}.log", port):
-        return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only)
+        return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only, is_temporal=name == "temporal")
 
 
-def write(file: Path, address: str, only: str) -> Path:
-    recorded = asyncio.run(record(address, only))
+def write(file: Path, address: str, only: str, is_temporal: bool = False) -> Path:
+    recorded = asyncio.run(record(address, only, is_temporal))
     file.write_text(json.dumps(recorded, indent=1, ensure_ascii=False))
     return file
+
+
+def read(file: Path, only: str) -> dict:
+    return {name: steps for name, steps in json.loads(file.read_text()).items() if only in name}
 
 
 def main() -> None:
@@ -84,7 +89,10 @@ def main() -> None:
     two.add_argument("meridian", type=Path)
     arguments = parser.parse_args()
     servers.in_environment()
-    from scenarios.compat.compare import report
+    try:
+        entries = intended.load()
+    except intended.MalformedEntry as error:
+        sys.exit(str(error))
 
     if arguments.command == "record":
         write(arguments.file, arguments.address, arguments.only)
@@ -93,7 +101,8 @@ def main() -> None:
         files = [arguments.temporal, arguments.meridian]
     else:
         files = [served("temporal", arguments.port, arguments.only), served("meridian", arguments.port + 100, arguments.only)]
-    sys.exit(0 if report(*(json.loads(file.read_text()) for file in files), whole=not arguments.only) else 1)
+    temporal, meridian = (read(file, arguments.only) for file in files)
+    sys.exit(0 if report(temporal, meridian, whole=not arguments.only, entries=entries) else 1)
 
 
 if __name__ == "__main__":

@@ -27,15 +27,18 @@ UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}
 TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?( [+-]\d{4} UTC|Z|\+00:00)")
 # What depends on clocks, sizes and software, and says nothing about behaviour.
 VARIES = {
-    "taskToken", "nextPageToken", "historySizeBytes", "historySize", "executionDuration", "stateTransitionCount", "conflictToken",
-    "binaryChecksum", "taskId", "nextPollToken", "longPollToken", "stateSizeBytes",
+    "taskToken", "nextPageToken", "historySize", "executionDuration", "stateTransitionCount", "conflictToken",
+    "binaryChecksum", "taskId", "nextPollToken", "longPollToken", "temporal-callback-token", "ownerHostName", "last_access_time",
 }
+# Sizes and measured rates. They are dropped and not replaced, because a field that is zero is absent.
+MEASUREMENTS = {"historySizeBytes", "stateSizeBytes", "tasksAddRate", "tasksDispatchRate", "backlogIncreaseRate"}
 # What most readers cannot tell from an absent field.
 NOTHING = ("0s", "0001-01-01T00:00:00Z", {}, [])
 # Lists without an order, and what to sort them by.
 UNORDERED = {
     "coreUsedFlags": int, "langUsedFlags": int, "pendingActivities": lambda item: item["activityId"],
     "stats": lambda item: item.get("taskQueueType", "") if isinstance(item, dict) else "",
+    "pollers": lambda item: item.get("taskQueueType", ""),
 }
 # Lengths of time that were measured, and moments inside of what SDKs encode.
 MEASURED = re.compile(r"\b\d+\.\d{4,}s\b")
@@ -268,12 +271,15 @@ class Steps:
                 return self._payload(value)
             return {
                 self._text(name): "<varies>" if name in VARIES else self._equal(item, name)
-                for name, item in value.items() if item not in NOTHING
+                for name, item in value.items() if item not in NOTHING and name not in MEASUREMENTS
             }
         if isinstance(value, list):
             if key in UNORDERED:
                 value = sorted(value, key=UNORDERED[key])
             return [self._equal(item, key) for item in value]
+        if key == "currentRetryInterval":
+            # Temporal subtracts two readings of its clock, so its interval is slightly off.
+            return f"{round(float(value.removesuffix('s')))}s"
         if isinstance(value, str):
             if key.lower().endswith("runid") and UUID.fullmatch(value):
                 self.runs.setdefault(value, f"<run {len(self.runs) + 1}>")

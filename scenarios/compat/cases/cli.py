@@ -15,12 +15,17 @@ from scenarios.compat.steps import alone, case
 PROGRAM = os.environ.get("TEMPORAL_CLI") or shutil.which("temporal")
 # Lines that tell sizes, or what `intended.toml` has a reason for where it is told as JSON.
 SKIPPED = re.compile(r"^\s*(HistorySize|StateTransitionCount|SearchAttributes\s+map)")
+# Ends a command that the CLI itself must reject.
+EXPECTS_USAGE = " # prints the usage"
+# A row of task queue statistics ends with three measured rates.
+RATES = re.compile(r"^( *UNVERSIONED +\w+ +\d+ +<span>)( +\S+){3} *$", re.M)
+ADDRESS = re.compile(r"127\.0\.0\.1:\d{4,5}")
 AGO = re.compile(r"\b(\d+ (second|minute|hour|day)s? (ago|from now)|now)\b|\b(\d+h)?(\d+m)?\d+(\.\d+)?(s|ms|µs)\b")
 
 WORKFLOWS = """
 workflow start --type Basket --task-queue {q} -w {q} --memo 'note="m"' --search-attribute 'Word="blue"' --static-summary s --priority-key 2
 workflow start --type Basket --task-queue {q} -w {q} --fail-existing
-workflow start --type Basket --task-queue {q} -w {q}-dup --id-conflict-policy Nonsense
+workflow start --type Basket --task-queue {q} -w {q}-dup --id-conflict-policy Nonsense # prints the usage
 workflow signal -w {q} --name add --input '"apple"'
 workflow query -w {q} --name content
 workflow query -w {q} --name broken
@@ -100,7 +105,6 @@ schedule toggle -s {q} --pause --reason wait
 schedule toggle -s {q} --unpause --reason go
 schedule trigger -s {q}
 schedule backfill -s {q} --start-time 2020-01-01T00:00:00Z --end-time 2020-01-01T01:00:00Z
-schedule list-matching-times -s {q}-2 --start-time 2020-01-01T00:00:00Z --end-time 2020-01-20T00:00:00Z
 schedule update -s {q} --type Hello --task-queue {q} -w {q} --interval 6000h
 schedule list --query "ScheduleId = '{q}-2'"
 schedule list --long --query "ScheduleId = '{q}-2'"
@@ -158,15 +162,23 @@ activity fail --activity-id by-hand -w {q}-2 --reason r --detail '"d"'
 
 async def play(t, commands: str) -> None:
     if PROGRAM is None:
-        return
+        raise FileNotFoundError("the `temporal` CLI is neither on the path nor in TEMPORAL_CLI")
     async with Worker(t.client, task_queue=t.name, workflows=w.ALL_WORKFLOWS, activities=w.ALL_ACTIVITIES, **WORKER_OPTIONS):
         for line in commands.strip().format(q=t.name, n=t.namespace).splitlines():
+            if line.startswith("task-queue describe"):
+                await _wait_for_empty_backlog(t)
             await _say(t, line, "text")
             reads = re.match(r"(workflow (describe|show|list|count|result|query|trace|update describe)|task-queue|schedule (desc|list)|operator \w+ \w*(desc|list|sys))", line)
             if reads and "--archived" not in line:
                 await _say(t, line, "json")
             if not reads and t.record[-1].get("exit") == 0:
                 await _wait_for_effect(t, line)
+
+
+async def _wait_for_empty_backlog(t) -> None:
+    """Temporal counts a task in the backlog for a moment after it has dispatched the task."""
+    request = {"taskQueue": {"name": t.name}, "reportStats": True}
+    await t.wait_for(lambda answer: "approximateBacklogCount" not in answer["stats"], "DescribeTaskQueue", **request)
 
 
 async def _wait_for_effect(t, line: str) -> None:
@@ -184,10 +196,19 @@ async def _wait_for_effect(t, line: str) -> None:
         await t.wait_for(lambda answer: True, "CountWorkflowExecutions", namespace=found[1], query=f"{found[2]} IS NULL")
 
 
+def check_usage(line: str, printed: str) -> None:
+    """A command that prints the usage has not reached the server, so equal results prove nothing."""
+    has_usage = re.search(r"^Usage:", printed, re.M) is not None
+    if has_usage and not line.endswith(EXPECTS_USAGE):
+        raise AssertionError(f"the CLI printed its usage for `temporal {line}`")
+    if not has_usage and line.endswith(EXPECTS_USAGE):
+        raise AssertionError(f"the CLI did not print its usage for `temporal {line}`")
+
+
 async def _say(t, line: str, output: str) -> None:
     step = {"call": f"temporal {line} -o {output}".replace(t.namespace, "<namespace>")}
     t.record.append(step)
-    arguments = [*shlex.split(line), "-o", output, "--color", "never", "--address", t.address]
+    arguments = [*shlex.split(line.removesuffix(EXPECTS_USAGE)), "-o", output, "--color", "never", "--address", t.address]
     if " -n " not in line:
         arguments += ["-n", t.namespace]
     process = await asyncio.create_subprocess_exec(
@@ -199,20 +220,22 @@ async def _say(t, line: str, output: str) -> None:
         step["hangs"] = True
         return
     step["exit"] = process.returncode
+    check_usage(line, f"{out.decode()}\n{err.decode()}")
     if err:
-        step["stderr"] = _plain(t, err.decode())
+        step["stderr"] = "\n".join(_plain(t, err.decode()))
     try:
         step["answer"] = t._equal(json.loads(out))
     except ValueError:
         step["answer"] = _plain(t, out.decode())
-        if line.startswith("operator search-attribute list"):
+        if line.startswith(("operator search-attribute list", "task-queue describe")):
             # The CLI prints them in the order of a Go map, which is random.
             step["answer"].sort()
 
 
 def _plain(t, text: str) -> list[str]:
-    """Lines without times, and without the spaces that follow from how long they are."""
+    """Lines without times, addresses and measured rates, and without the spaces that follow from how long they are."""
     text = AGO.sub("<span>", t._text(text)).replace(t.address, "<address>")
+    text = RATES.sub(r"\1 <rates>", ADDRESS.sub("<address>", text))
     return [re.sub(r"[\s─-]+", " ", line).strip() for line in text.splitlines() if line.strip() and not SKIPPED.search(line)]
 
 

@@ -98,8 +98,6 @@ async def reset(t):
     for more in [
         {}, {"resetReapplyType": "RESET_REAPPLY_TYPE_NONE"}, {"resetReapplyExcludeTypes": ["RESET_REAPPLY_EXCLUDE_TYPE_SIGNAL"]},
         {"resetReapplyType": "RESET_REAPPLY_TYPE_SIGNAL", "resetReapplyExcludeTypes": ["RESET_REAPPLY_EXCLUDE_TYPE_SIGNAL"]},
-        {"postResetOperations": [{"signalWorkflow": {"signalName": "after", "input": payloads("x")}}]},
-        {"postResetOperations": [{}]},
     ]:
         await t.call("ResetWorkflowExecution", **about, workflowTaskFinishEventId="4", requestId=str(uuid.uuid4()), **more)
         await t.history()
@@ -108,6 +106,17 @@ async def reset(t):
         await t.history(run_id=run)
     for wrong in [{}, {"workflowId": "nobody"}, {"workflowId": t.name, "runId": "x"}]:
         await t.call("ResetWorkflowExecution", workflowExecution=wrong, workflowTaskFinishEventId="4", requestId="x")
+
+
+@case
+async def reset_with_operations(t):
+    await t.start()
+    await t.turn()
+    await t.reset(4, postResetOperations=[{}])
+    await t.reset(4, postResetOperations=[{"signalWorkflow": {"signalName": "after", "input": payloads("x")}}])
+    answer = await t.call("GetWorkflowExecutionHistory", quiet=True, **t.execution())
+    signals = [event.get("workflowExecutionSignaledEventAttributes") for event in answer["history"]["events"]]
+    t.note("signals", [t._equal(signal) for signal in signals if signal])
 
 
 @case

@@ -1,4 +1,4 @@
-"""Fields of API 1.64. Temporal 1.32 ignores them, so these cases assert their own results."""
+"""Fields of API 1.64. Temporal 1.32 ignores them, so these cases run only on Meridian and assert their own results."""
 
 from scenarios.compat.cases import standalone
 from scenarios.compat.cases.chains import FAIL
@@ -13,8 +13,9 @@ CONTEXT = {"endpoint": "bank", "service": "accounts", "operation": "open"}
 WITH_CONTEXT: Json = {FIELD: CONTEXT}
 
 
-def last_error(t: Steps) -> str:
-    return str(t.record[-1]["error"]["code"])
+def expect_error(t: Steps, code: str) -> None:
+    """The comparison requires this code of the last call, and OK of every call without one."""
+    t.record[-1]["expected"] = code
 
 
 async def close_run(t: Steps, closing: Json) -> None:
@@ -68,9 +69,9 @@ async def newer_context_of_a_standalone_activity(t: Steps) -> None:
 async def newer_context_has_a_length_limit(t: Steps) -> None:
     too_long: Json = {FIELD: {"service": "s" * 2000}}
     await t.start(**too_long)
-    assert last_error(t) == "INVALID_ARGUMENT"
+    expect_error(t, "INVALID_ARGUMENT")
     await standalone.start(t, **too_long)
-    assert last_error(t) == "INVALID_ARGUMENT"
+    expect_error(t, "INVALID_ARGUMENT")
 
 
 @case
@@ -85,9 +86,9 @@ async def newer_options_are_rejected(t: Steps) -> None:
     }
     for rpc, request in requests.items():
         await t.call(rpc, **request)
-        assert last_error(t) == "UNIMPLEMENTED", rpc
+        expect_error(t, "UNIMPLEMENTED")
     await t.start(timeSkippingStatePropagation={"initialSkippedDuration": "1s"})
-    assert last_error(t) == "INVALID_ARGUMENT"
+    expect_error(t, "INVALID_ARGUMENT")
 
     await t.start()
     activity = command(
@@ -99,4 +100,4 @@ async def newer_options_are_rejected(t: Steps) -> None:
         sessionOptions={"workflowSession": {}},
     )
     await t.turn(activity)
-    assert last_error(t) == "INVALID_ARGUMENT"
+    expect_error(t, "INVALID_ARGUMENT")

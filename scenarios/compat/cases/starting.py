@@ -119,11 +119,12 @@ async def starts_that_are_refused(t):
         {"searchAttributes": {"indexedFields": {"Word": payload("x" * 3000)}}},
         {"priority": {"priorityKey": -1}}, {"priority": {"priorityKey": 9}}, {"priority": {"fairnessKey": "x" * 65}},
         {"priority": {"fairnessWeight": -1}},
-        {"userMetadata": {"summary": payload("x" * 500)}}, {"userMetadata": {"details": payload("x" * 30000)}},
         {"links": [{"workflowEvent": {}}]}, {"links": [{"batchJob": {}}]},
         {"workflowIdConflictPolicy": "WORKFLOW_ID_CONFLICT_POLICY_USE_EXISTING", "onConflictOptions": {"attachLinks": True}},
         {"versioningOverride": {"behavior": "VERSIONING_BEHAVIOR_PINNED"}},
         {"input": payloads("x" * 2100000)}, {"memo": fields(large="x" * 2100000)},
+        # Only Temporal starts these runs. They come last, so that the other runs have equal numbers.
+        {"userMetadata": {"summary": payload("x" * 500)}}, {"userMetadata": {"details": payload("x" * 30000)}},
     ]):
         await t.start(**{"workflowId": f"{t.name}-{number}", **wrong})
 
