@@ -73,7 +73,11 @@ def write(file: Path, address: str, only: str, is_temporal: bool = False) -> Pat
 
 
 def read(file: Path, only: str) -> dict:
-    return {name: steps for name, steps in json.loads(file.read_text()).items() if only in name}
+    try:
+        recorded = json.loads(file.read_text())
+    except (OSError, ValueError) as error:
+        sys.exit(f"cannot read the recording {file}: {error}")
+    return {name: steps for name, steps in recorded.items() if only in name}
 
 
 def main() -> None:
