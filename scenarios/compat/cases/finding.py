@@ -97,6 +97,16 @@ async def task_queue_has_fairness_weights(t):
 
 
 @case
+async def task_queue_reports_its_rate_limit(t):
+    kind = {"taskQueueType": "TASK_QUEUE_TYPE_ACTIVITY"}
+    await t.call("UpdateTaskQueueConfig", taskQueue=t.name, **kind, updateQueueRateLimit={"rateLimit": {"requestsPerSecond": 2}})
+    described = await t.wait_for(
+        lambda answer: answer["effectiveRateLimit"]["requestsPerSecond"] == 2,
+        "DescribeTaskQueue", taskQueue={"name": t.name}, **kind, includeTaskQueueStatus=True)
+    t.note("rate in the status", described["taskQueueStatus"]["ratePerSecond"])
+
+
+@case
 async def commands_to_workers_and_rules_by_hand(t):
     for rpc in ["FetchWorkerConfig", "UpdateWorkerConfig", "TriggerWorkflowRule"]:
         await t.call(rpc)

@@ -96,19 +96,19 @@ impl MatchingService {
             stats_by_priority_key: by_priority,
             task_queue_status: api_request
                 .include_task_queue_status
-                .then(|| status_of(&queue)),
+                .then(|| status_of(&queue, limit)),
             ..Default::default()
         })
     }
 }
 
-fn status_of(queue: &Queue) -> TaskQueueStatus {
+fn status_of(queue: &Queue, rate_limit: f64) -> TaskQueueStatus {
     let (ack, read) = queue.ids();
     TaskQueueStatus {
         backlog_count_hint: queue.backlog_hint(),
         read_level: read.get(),
         ack_level: ack.get(),
-        rate_per_second: 100_000.0,
+        rate_per_second: rate_limit,
         task_id_block: Some(TaskIdBlock {
             start_id: ack.get() + 1,
             end_id: read.get(),

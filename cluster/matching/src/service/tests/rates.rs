@@ -27,6 +27,34 @@ async fn obsolete_tasks_do_not_count_against_rate_limits() {
 }
 
 #[tokio::test(start_paused = true)]
+#[expect(deprecated, reason = "the CLI's legacy mode reads the status")]
+async fn the_status_reports_the_configured_rate_limit() {
+    let world = world(&MemoryStore::new());
+    world.add("a", TaskQueueKind::Normal).await.unwrap();
+    world.matching.engine.all()[0].configure(Some(TaskQueueConfig {
+        queue_rate_limit: Some(RateLimitConfig {
+            rate_limit: Some(RateLimit {
+                requests_per_second: 2.0,
+            }),
+            metadata: None,
+        }),
+        ..Default::default()
+    }));
+    let request = DescribeTaskQueueRequest {
+        namespace_id: NAMESPACE.into(),
+        request: Some(api::DescribeTaskQueueRequest {
+            task_queue: queue("q", TaskQueueKind::Normal),
+            include_task_queue_status: true,
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let described = world.matching.describe_task_queue(Request::new(request));
+    let status = described.await.unwrap().into_inner().task_queue_status;
+    assert_eq!(status.unwrap().rate_per_second, 2.0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn sticky_tasks_count_in_the_backlog_hint() {
     let world = world(&MemoryStore::new());
     world.poll(TaskQueueKind::Sticky).await;
