@@ -31,8 +31,10 @@ impl FormatLevel {
     pub const V5: Self = Self(5);
     /// Release 0.6.0.
     pub const V6: Self = Self(6);
+    /// Release 0.7.0.
+    pub const V7: Self = Self(7);
     /// The highest level that this source tree supports.
-    pub const LATEST: Self = Self::V6;
+    pub const LATEST: Self = Self::V7;
 
     /// Returns `None` for 0, which records and messages use for "not set".
     pub const fn new(level: u32) -> Option<Self> {
