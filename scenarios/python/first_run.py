@@ -1,7 +1,7 @@
 """Follows the output of `meridian up`, saved in the named file, as a new user would.
 
-Checks each cluster's health, starts a workflow, runs the printed switchover command (with the `meridian` on the PATH),
-and completes the workflow on the other cluster.
+Checks each cluster's health, and starts a workflow at the address that is printed for Python. Then it runs the printed
+switchover command (with the `meridian` on the PATH), and the same client and worker complete the workflow.
 """
 
 import asyncio
@@ -37,22 +37,26 @@ async def main() -> None:
     for client in (source, target):
         assert await client.service_client.check_health(), f"{client.service_client.config.target_host} is not healthy"
 
+    gateway = re.search(r"^Gateway +(\S+)", printed, re.M)
+    assert gateway, "the output has no gateway"
+    assert f'Client.connect("{gateway[1]}")' in printed, "the line for Python does not have the gateway's address"
+    client = await Client.connect(gateway[1])
+
     workflow_id = f"first-{uuid.uuid4().hex[:8]}"
-    async with worker(source):
-        before = await source.start_workflow(workflows.Basket.run, id=workflow_id, task_queue=QUEUE)
-        assert await before.execute_update(workflows.Basket.put, "before") == 1
+    async with worker(client):
+        basket = await client.start_workflow(workflows.Basket.run, id=workflow_id, task_queue=QUEUE)
+        assert await basket.execute_update(workflows.Basket.put, "before") == 1
 
-    print(f"$ {switchover[0]}", flush=True)
-    await asyncio.to_thread(subprocess.run, [*shlex.split(switchover[0]), "--disable-config-file", "--disable-config-env"], check=True)
-    namespace = await target.workflow_service.describe_namespace(DescribeNamespaceRequest(namespace=target.namespace))
-    active = namespace.replication_config.active_cluster_name
-    assert active == target_name, f"{active} is active after the switchover"
+        print(f"$ {switchover[0]}", flush=True)
+        command = [*shlex.split(switchover[0]), "--disable-config-file", "--disable-config-env"]
+        await asyncio.to_thread(subprocess.run, command, check=True)
+        namespace = await target.workflow_service.describe_namespace(DescribeNamespaceRequest(namespace=target.namespace))
+        active = namespace.replication_config.active_cluster_name
+        assert active == target_name, f"{active} is active after the switchover"
 
-    async with worker(target):
-        after = target.get_workflow_handle(workflow_id)
-        await after.signal(workflows.Basket.add, "after")
-        await after.signal(workflows.Basket.finish)
-        result = await after.result()
+        await basket.signal(workflows.Basket.add, "after")
+        await basket.signal(workflows.Basket.finish)
+        result = await basket.result()
     assert result == ["before", "after"], f"the workflow returned {result}"
     print(f"{workflow_id} started on {rows[0][0]} and completed on {target_name} with {result}")
 

@@ -38,19 +38,19 @@ pub(super) fn welcome(
         .first()
         .map(|c| c.address.to_string())
         .unwrap_or_default();
+    // A client of one cluster fails when that cluster does, so SDKs get the gateway if it runs.
+    let gateway = gateway.map(|gateway| reached(gateway.address).to_string());
+    let entry = gateway.as_ref().unwrap_or(&first);
     let (image, page) = WEB_UI;
     lines.push(format!(
         "
-Python       await Client.connect(\"{first}\")
-Go           client.Dial(client.Options{{HostPort: \"{first}\"}})
-TypeScript   await Connection.connect({{ address: '{first}' }})
-Web UI       docker run --rm --network host -e TEMPORAL_ADDRESS={first} {image}   then {page}"
+Python       await Client.connect(\"{entry}\")
+Go           client.Dial(client.Options{{HostPort: \"{entry}\"}})
+TypeScript   await Connection.connect({{ address: '{entry}' }})
+Web UI       docker run --rm --network host -e TEMPORAL_ADDRESS={entry} {image}   then {page}"
     ));
-    lines.extend(gateway.map(|gateway| {
-        format!(
-            "Gateway      {} follows the active cluster; connect there to outlast a failover",
-            reached(gateway.address)
-        )
+    lines.extend(gateway.map(|address| {
+        format!("Gateway      {address} follows the active cluster; the lines above connect to it")
     }));
     lines.extend(consoles(args, configs));
     if args.demo {
