@@ -4,6 +4,7 @@ pub mod checklists;
 pub mod circles;
 pub mod dist;
 pub mod features;
+pub mod jobs;
 pub mod layers;
 pub mod soak;
 pub mod tidy;

@@ -8,7 +8,12 @@ fn main() -> anyhow::Result<ExitCode> {
     let root = xtask::root();
     let findings = match std::env::args().nth(1).as_deref() {
         Some("layers") => [xtask::layers::check(&root)?, xtask::features::check(&root)?].concat(),
-        Some("tidy") => [xtask::tidy::check(&root)?, xtask::checklists::check(&root)?].concat(),
+        Some("tidy") => [
+            xtask::tidy::check(&root)?,
+            xtask::checklists::check(&root)?,
+            xtask::jobs::check(&root)?,
+        ]
+        .concat(),
         Some("soak") => {
             let arguments = clap::Parser::parse_from(std::env::args_os().skip(1));
             return Ok(xtask::soak::run(&root, &arguments));
@@ -28,7 +33,7 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         _ => {
             eprintln!(
-                "usage: cargo xtask layers|tidy|compat|soak|dist\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, tests that checklists name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)\n  soak    run new seeds over all drills that can be simulated (--help)\n  dist    build a tarball and a Debian package (--help)"
+                "usage: cargo xtask layers|tidy|compat|soak|dist\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, the tests and jobs that the docs name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)\n  soak    run new seeds over all drills that can be simulated (--help)\n  dist    build a tarball and a Debian package (--help)"
             );
             return Ok(ExitCode::from(2));
         }

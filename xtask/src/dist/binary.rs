@@ -24,17 +24,11 @@ pub(super) fn build(root: &Path, use_pgo: bool) -> anyhow::Result<PathBuf> {
     let target = PathBuf::from(metadata.target_directory);
     let host = rustc_print("host-tuple")?;
     let binary = target.join(&host).join("dist/meridian");
-    let profdata = Path::new(&rustc_print("target-libdir")?).with_file_name("bin/llvm-profdata");
-    if use_pgo && !profdata.exists() {
-        eprintln!(
-            "warning: building without profile-guided optimisation; \
-             to enable it, run `rustup component add llvm-tools`"
-        );
-    }
-    if !use_pgo || !profdata.exists() {
+    let profdata = if use_pgo { find_profdata()? } else { None };
+    let Some(profdata) = profdata else {
         compile(root, &host, &[])?;
         return Ok(binary);
-    }
+    };
 
     let folder = target.join("pgo");
     if folder.exists() {
@@ -67,6 +61,24 @@ pub(super) fn build(root: &Path, use_pgo: bool) -> anyhow::Result<PathBuf> {
         &[format!("-Cprofile-use={}", profile.display())],
     )?;
     Ok(binary)
+}
+
+/// Returns the `llvm-profdata` that `LLVM_PROFDATA` names, or else rustup's. Warns if there is none.
+fn find_profdata() -> anyhow::Result<Option<PathBuf>> {
+    if let Some(program) = std::env::var_os("LLVM_PROFDATA") {
+        // Otherwise a wrong path would fail only after the first build.
+        output(Command::new(&program).arg("--version")).context("check LLVM_PROFDATA")?;
+        return Ok(Some(program.into()));
+    }
+    let program = Path::new(&rustc_print("target-libdir")?).with_file_name("bin/llvm-profdata");
+    if program.exists() {
+        return Ok(Some(program));
+    }
+    eprintln!(
+        "warning: building without profile-guided optimisation; to enable it, run \
+         `rustup component add llvm-tools`, or set LLVM_PROFDATA"
+    );
+    Ok(None)
 }
 
 fn rustc_print(what: &str) -> anyhow::Result<String> {
