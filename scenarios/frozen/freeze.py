@@ -20,7 +20,15 @@ from pathlib import Path
 if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
-from scenarios.frozen import format1, format2, format3, format4, format5, multi_cluster
+from scenarios.frozen import (
+    format1,
+    format2,
+    format3,
+    format4,
+    format5,
+    format6,
+    multi_cluster,
+)
 from scenarios.frozen.sample import DUE_SECONDS, Sample
 from scenarios.frozen.server import ENVIRONMENT, SampleCluster
 from scenarios.frozen.stores import PostgresStore, Sqlite, Store
@@ -48,15 +56,19 @@ REPLICATED: list[tuple[int, Part]] = [
     (4, format4.ledger_and_operations),
     (4, format4.idempotency_key),
     (4, format4.plans),
+    (6, format6.fenced_namespace),
+    (6, format6.backup_and_restore),
     (5, format5.armed_namespace),
     (5, format5.takeover),
     (3, format3.deleted_namespace),
     (3, format3.verification),
     (2, format2.namespace_settings),
+    (6, format6.callback_keys),
     (1, format1.closed_runs),
     (1, format1.open_runs),
     (1, format1.activities),
     (5, format5.large_activity_input),
+    (6, format6.priorities),
     (1, format1.search_attributes),
     (2, format2.updates),
     (2, format2.pauses),
@@ -152,6 +164,8 @@ def manifest(sample: Sample) -> str:
     fields = [f'"format": {sample.format}', f'"addresses": {json.dumps(addresses)}']
     if sample.format >= 4:
         fields.append(f'"archive": "{sample.archive}"')
+    if sample.format >= 6:
+        fields.append(f'"backups": "{sample.backups}"')
     for phase, steps in (
         ("stored", sample.stored),
         ("work", sample.work),
@@ -175,7 +189,7 @@ def check_portable(name: str, text: str, folder: Path) -> None:
             raise RuntimeError(f"{name} contains {private!r}")
 
 
-def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, str]:
+def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, bytes]:
     """Returns the files of one sample by name."""
     with ExitStack() as cleanup:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
@@ -186,6 +200,7 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
             settings |= format5.SETTINGS | {"system.witnessAddress": witness.address}
         sections = format4.SECTIONS if format_level >= 4 else {}
         archive = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="archive-", dir="/tmp"))
+        backups = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="backups-", dir="/tmp"))
         store: Store = Sqlite(folder)
         if kind == "postgres":
             store = PostgresStore(cleanup.enter_context(postgres_server(folder, port + 20)))
@@ -196,7 +211,7 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
             cluster.write_settings(settings)
             asyncio.run(cluster.schema("setup"))
         cleanup.callback(witness.kill)
-        sample = Sample(format_level, west, east, witness, store, archive)
+        sample = Sample(format_level, west, east, witness, store, archive, backups)
         try:
             write_state(sample)
         except Exception:
@@ -214,7 +229,9 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
             files |= Sqlite(folder).dump("witness")
         for name, text in files.items():
             check_portable(name, text, folder)
-        return files
+        objects = (path for path in Path(backups).rglob("*") if path.is_file())
+        backup = {f"backups/{path.relative_to(backups)}": path.read_bytes() for path in objects}
+        return backup | {name: text.encode() for name, text in files.items()}
 
 
 def main() -> None:
@@ -235,9 +252,9 @@ def main() -> None:
             parser.error(f"{target} exists; the samples of a release are never rewritten")
         print(f"writing {target.name}", file=sys.stderr)
         files = freeze(arguments.binary.resolve(), arguments.format, kind, arguments.port)
-        target.mkdir(parents=True)
-        for name, text in files.items():
-            (target / name).write_text(text)
+        for name, content in files.items():
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            (target / name).write_bytes(content)
     print(f"the timers of the new samples are due in {DUE_SECONDS} seconds", file=sys.stderr)
 
 

@@ -62,6 +62,8 @@ class Sample:
     store: Store
     # The folder in archival URIs. The test replaces it with another of the same length.
     archive: str
+    # The folder of the backups, from format 6. The test replaces it in the same way.
+    backups: str
     # Reads that show the stored state, before the test changes anything.
     stored: list[Json] = field(default_factory=list)
     # Calls that complete the pending work.

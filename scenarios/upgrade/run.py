@@ -30,7 +30,8 @@ TESTS = {
     **{f"pair-{release.version}": (upgrade_pair, release) for release in RELEASES},
     # Earlier releases lack most of the commands and the JSON errors.
     **{f"failures-{release.version}": (compare_failures, release) for release in RELEASES if release.format_level >= 3},
-    "rolling": (replace_every_process, RELEASES[-1]),
+    # The upgrade guide promises this for the last two releases.
+    **{f"rolling-{release.version}": (replace_every_process, release) for release in RELEASES[-2:]},
     "schema-guard": (guard_the_schema, RELEASES[0]),
 }
 

@@ -3,12 +3,13 @@
 //!
 //! `scenarios/frozen/freeze.py` writes a sample: the dumps of two connected clusters, and
 //! `steps.json` with the calls to make and the responses to expect. Samples are never edited.
-//! From format 5, a sample also has the dump of a witness.
+//! From format 5, a sample also has the dump of a witness, and from format 6 a namespace's backup.
 
 mod attributes;
 mod clusters;
 mod rpc;
 mod steps;
+mod storage;
 mod witness;
 
 use std::path::{Path, PathBuf};
@@ -124,6 +125,7 @@ formats! {
     format_3: "format-3",
     format_4: "format-4",
     format_5: "format-5",
+    format_6: "format-6",
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The keys of the configuration file.
+//! The keys of the configuration file, of `pair.toml` and of plan files.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -10,7 +10,7 @@ use cluster_server::{
 use crate::{
     page::{self, code, codes, duration},
     process::repository,
-    serde_types::{Definition, Field, Types},
+    serde_types::{Definition, Field, Types, required},
     snapshot::Surface,
 };
 
@@ -35,6 +35,12 @@ const SHARED: [(&str, &str); 3] = [
     ("TlsGroup", "TLS group"),
     ("TlsServer", "TLS server"),
     ("TlsClient", "TLS client"),
+];
+
+/// The TOML files of the CLI: the prefix of their entries, their type, and its file.
+const CLI_FILES: [(&str, &str, &str); 2] = [
+    ("pair-file", "Description", "pair/description.rs"),
+    ("plan-file", "Document", "plans/file.rs"),
 ];
 
 type Visitor<'a> = dyn FnMut(&str, &Field) -> bool + 'a;
@@ -77,6 +83,30 @@ pub fn add_keys(folder: &Path, surface: &mut Surface) {
         }
         true
     });
+}
+
+/// Adds the keys and choices of the CLI's files, which `folder` has the source of.
+pub fn add_cli_file_keys(folder: &Path, surface: &mut Surface) {
+    let types = Types::read(&[folder.to_owned()], "Deserialize");
+    for (prefix, name, file) in CLI_FILES {
+        let near = folder.join(file);
+        let root = types.find(name, &near).expect(name);
+        surface.set(prefix, "requires", required(&root.fields));
+        walk(&types, root, "", &mut |key, field| {
+            let key = format!("{prefix} {key}");
+            surface.entry(&key);
+            let inner = types.find(field.shape.innermost(), &near);
+            // A database is written as one URL, so its fields are not keys.
+            let Some(inner) = inner.filter(|inner| inner.name != "Database") else {
+                return false;
+            };
+            surface.set(&key, "requires", required(&inner.fields));
+            for choice in &inner.variants {
+                surface.entry(format!("{key} = {}", choice.key));
+            }
+            true
+        });
+    }
 }
 
 pub fn add_defaults(surface: &mut Surface) {

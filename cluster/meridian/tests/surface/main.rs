@@ -33,6 +33,7 @@ static TODAY: LazyLock<Surface> = LazyLock::new(|| {
     cli::add_exit_codes(&source, &OBSERVED, &mut surface);
     json::add_fields(&source, &OBSERVED, &mut surface);
     config::add_keys(&source.join("cluster/config/src"), &mut surface);
+    config::add_cli_file_keys(&source.join("cluster/cli/src"), &mut surface);
     config::add_defaults(&mut surface);
     settings::add_settings(&mut surface);
     drills::add_keys(&source, &mut surface);
@@ -52,7 +53,7 @@ fn folder() -> &'static Path {
 #[test]
 fn every_released_entry_is_still_offered() {
     let mut releases = snapshot::releases(&folder().join("released"));
-    assert!(releases.len() >= 5, "released snapshots are missing");
+    assert!(releases.len() >= 6, "released snapshots are missing");
     let mut today = TODAY.clone();
     for (_, released) in &mut releases {
         released.correct(include_str!("corrections.txt"));

@@ -11,7 +11,7 @@ use sqlx::{
 use tokio::sync::Mutex;
 use tonic::transport::Channel;
 
-use super::{Sample, steps, witness::Witness};
+use super::{Sample, steps, storage::Storage, witness::Witness};
 use crate::{
     postgres,
     process::{Process, connections, meridian},
@@ -44,13 +44,7 @@ pub(super) struct Clusters {
     witness_process: Mutex<Option<Process>>,
     settings: PathBuf,
     _folder: tempfile::TempDir,
-    _archive: Option<Archive>,
-}
-
-/// An empty folder that replaces the one in a sample's archival URIs.
-struct Archive {
-    stored_path: String,
-    folder: tempfile::TempDir,
+    storage: Vec<Storage>,
 }
 
 struct Member {
@@ -67,8 +61,7 @@ impl Clusters {
         let settings = folder.path().join("settings.yaml");
         let witness = Witness::load(sample, folder.path()).await;
         write_settings(&settings, witness.as_ref(), LONG_FAILOVER_TIMEOUT);
-        let archive = sample.manifest["archive"].as_str();
-        let archive = archive.map(|path| Archive::create(path, sample.format()));
+        let storage = Storage::load_all(sample);
         let mut overrides = json!({
             "log": { "level": "warn" },
             "clusterMetadata": { "failoverVersionIncrement": 10 },
@@ -76,7 +69,7 @@ impl Clusters {
             "dcRedirectionPolicy": { "policy": "noop" },
             "dynamicConfigClient": { "filepath": settings, "pollInterval": "500ms" },
         });
-        if archive.is_some() {
+        if !storage.is_empty() {
             let files =
                 json!({ "state": "enabled", "enableRead": true, "provider": { "filestore": {} } });
             overrides["archival"] = json!({ "history": files, "visibility": files });
@@ -101,7 +94,7 @@ impl Clusters {
         for Member { name, cluster, .. } in &mut members {
             let files = sample.files(name).into_iter();
             let files: Vec<_> = files
-                .map(|(file, text)| (file, relocate(sample, &ports, archive.as_ref(), &text)))
+                .map(|(file, text)| (file, relocate(sample, &ports, &storage, &text)))
                 .collect();
             if let Some(postgres) = postgres {
                 load_postgres(postgres, name, &files[0].1).await;
@@ -116,7 +109,7 @@ impl Clusters {
             witness_process: Mutex::default(),
             settings,
             _folder: folder,
-            _archive: archive,
+            storage,
         }
     }
 
@@ -165,6 +158,13 @@ impl Clusters {
         format!("127.0.0.1:{}", self.member(name).port)
     }
 
+    /// Replaces the release's storage folders in a command with those of the test.
+    pub(super) fn relocate_command(&self, words: &str) -> String {
+        let replace =
+            |words: String, storage: &Storage| words.replace(&storage.stored_path, storage.path());
+        self.storage.iter().fold(words.to_owned(), replace)
+    }
+
     pub(super) fn channel(&self, name: &str) -> Channel {
         self.member(name).connections.channel()
     }
@@ -184,25 +184,6 @@ impl Member {
     }
 }
 
-impl Archive {
-    fn create(stored_path: &str, format: u64) -> Self {
-        let mut builder = tempfile::Builder::new();
-        let folder = builder.prefix("archive-").rand_bytes(8).tempdir_in("/tmp");
-        let folder = folder.expect("create the archive");
-        // The release wrote this file when it enabled archival. Without it, this is a bare mount point.
-        let marker = if format < 5 {
-            ".meridian-probe"
-        } else {
-            ".meridian-archive"
-        };
-        std::fs::write(folder.path().join(marker), "").expect("write the marker");
-        Self {
-            stored_path: stored_path.to_owned(),
-            folder,
-        }
-    }
-}
-
 /// Replaces the file atomically, because running clusters poll it.
 fn write_settings(file: &Path, witness: Option<&Witness>, failover_timeout: &str) {
     let mut text = SETTINGS.to_owned();
@@ -215,23 +196,19 @@ fn write_settings(file: &Path, witness: Option<&Witness>, failover_timeout: &str
     std::fs::rename(partial, file).expect("replace the settings");
 }
 
-/// Replaces the stored frontend addresses and archive, so that the clusters use each other and the
-/// test's folder and nothing else.
-fn relocate(
-    sample: &Sample,
-    ports: &[(&str, u16)],
-    archive: Option<&Archive>,
-    dump: &str,
-) -> String {
+/// Replaces the stored frontend addresses and storage, so that the clusters use each other and the
+/// test's folders and nothing else.
+fn relocate(sample: &Sample, ports: &[(&str, u16)], storage: &[Storage], dump: &str) -> String {
     let mut dump = dump.to_owned();
     for (name, port) in ports {
         let old = sample.manifest["addresses"][name].as_str();
         let old = old.expect("the address of a cluster");
         dump = replace_in_rows(&dump, "cluster", old, &format!("127.0.0.1:{port}"));
     }
-    if let Some(archive) = archive {
-        let new = archive.folder.path().to_string_lossy();
-        dump = replace_in_rows(&dump, "namespace", &archive.stored_path, &new);
+    for storage in storage {
+        for table in ["namespace", "keyed_record"] {
+            dump = replace_in_rows(&dump, table, &storage.stored_path, storage.path());
+        }
     }
     dump
 }

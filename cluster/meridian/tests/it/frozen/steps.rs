@@ -97,6 +97,7 @@ impl Step<'_> {
     async fn command(&self) -> Result<(), String> {
         let address = self.clusters.address(self.cluster());
         let words = self.step["command"].as_str().expect("a known kind of step");
+        let words = self.clusters.relocate_command(words);
         let mut arguments: Vec<_> = words.split(' ').collect();
         arguments.extend(["--address", &address, "--output", "json"]);
         let (succeeded, output, errors) = process::run(&arguments).await;
