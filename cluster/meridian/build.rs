@@ -1,9 +1,14 @@
-//! Records the commit that the binary is built from, and its optimisation level.
+//! Records the commit that the binary is built from and its optimisation level, and sets the number
+//! of concurrent tests.
 //!
 //! Only this crate depends on the commit, so a new commit recompiles nothing else. A build outside
 //! a git checkout takes the commit from `MERIDIAN_COMMIT`.
 
-use std::{env, path::Path, process::Command};
+use std::{env, path::Path, process::Command, thread};
+
+/// This crate's tests mostly wait for processes, so with one test for each core, two cores are idle
+/// for half of the time.
+const TEST_THREADS_MIN: usize = 4;
 
 fn git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(arguments).output().ok()?;
@@ -25,7 +30,18 @@ fn from_checkout() -> Option<String> {
     git(&["rev-parse", "--short=8", "HEAD"])
 }
 
+/// Cargo also sets a build script's variables when it runs the crate's tests. That is the only way
+/// to choose their number for one crate without replacing the test harness.
+fn set_test_threads() {
+    println!("cargo::rerun-if-env-changed=RUST_TEST_THREADS");
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    if cores < TEST_THREADS_MIN && env::var_os("RUST_TEST_THREADS").is_none() {
+        println!("cargo::rustc-env=RUST_TEST_THREADS={TEST_THREADS_MIN}");
+    }
+}
+
 fn main() {
+    set_test_threads();
     println!("cargo::rerun-if-env-changed=MERIDIAN_COMMIT");
     let commit = env::var("MERIDIAN_COMMIT").ok().or_else(from_checkout);
     let commit = commit.unwrap_or_default();

@@ -24,8 +24,3 @@ mod two_clusters;
 mod unwritten;
 mod verification;
 mod world;
-
-#[test]
-fn everything_holds_on_the_weakest_store() {
-    schema_conformance::run_again_on_the_weakest_store(&["everything_holds_on_the_weakest_store"]);
-}

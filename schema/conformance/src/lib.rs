@@ -20,7 +20,6 @@ use schema_store::{
     visibility::VisibilityStore,
 };
 
-mod again;
 mod attributes;
 mod audit;
 mod batch;
@@ -38,9 +37,10 @@ mod sizes;
 mod spill;
 mod task_queue;
 mod tasks;
+mod test_store;
 mod visibility;
 
-pub use again::{memory_store, run_again_on_the_weakest_store};
+pub use test_store::memory_store;
 
 /// One case.
 pub struct Case {

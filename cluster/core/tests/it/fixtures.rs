@@ -22,10 +22,9 @@ const LEFT_OUT: &[(&str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "needs the SDKs' recorded histories in MERIDIAN_FIXTURES"]
 fn recorded_histories_apply_cleanly() {
-    let Some(fixtures) = env::var_os("MERIDIAN_FIXTURES") else {
-        return xtask_features::skip("the folder of recorded histories in MERIDIAN_FIXTURES");
-    };
+    let fixtures = env::var_os("MERIDIAN_FIXTURES").expect("the variable MERIDIAN_FIXTURES");
     let folder = PathBuf::from(fixtures).join("histories");
     let entries = fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));
     let pool = DescriptorPool::decode(proto_messages::DESCRIPTORS).expect("descriptors");

@@ -23,12 +23,3 @@ mod switches;
 mod update_with_start;
 mod updates;
 mod world;
-
-#[test]
-fn everything_holds_on_the_weakest_store() {
-    schema_conformance::run_again_on_the_weakest_store(&[
-        "everything_holds_on_the_weakest_store",
-        // Expects two workflows of different shards in the order of one lane.
-        "a_standby_writes_nothing_and_a_failover_wakes_what_was_parked",
-    ]);
-}

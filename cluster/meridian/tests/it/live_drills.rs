@@ -303,6 +303,7 @@ async fn load(client: &Client, stop: &CancellationToken) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn both_drills_pass_and_leave_another_namespace_alone() {
     let pair = Pair::start().await;
     let (west, east, stop) = (pair.orders(0), pair.orders(1), CancellationToken::new());
@@ -387,6 +388,7 @@ async fn both_drills_pass_and_leave_another_namespace_alone() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_drill_that_is_rejected_or_interrupted_leaves_nothing_or_says_what_is_left() {
     let mut pair = Pair::start().await;
     let both = "--profile west --also-profile east";

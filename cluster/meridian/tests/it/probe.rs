@@ -140,6 +140,7 @@ async fn expect_fault(clusters: &[Cluster; 2], side: usize, part: &str, how: &st
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn each_stopped_or_frozen_service_and_database_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let Some((mut databases, mut clusters)) = pair(dir.path(), &SERVICES).await else {

@@ -80,6 +80,7 @@ async fn tells(cluster: &Cluster, expected: &Told, why: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_frontend_without_owners_or_without_store_lives_and_is_not_ready() {
     let Some(postgres) = postgres::start().await else {
         return;

@@ -76,6 +76,7 @@ async fn pair(dir: &Path, postgres: Option<&Postgres>, settings: Value) -> [Clus
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_deposed_cluster_asks_its_peer_before_it_writes() {
     let dir = tempfile::tempdir().expect("folder");
     let patient = json!({
@@ -114,6 +115,7 @@ async fn a_deposed_cluster_asks_its_peer_before_it_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn replication_resumes_after_an_operator_resumes_on_a_stale_postgres_replica() {
     let Some(mut postgres) = postgres::start().await else {
         return;

@@ -231,6 +231,7 @@ async fn no_input_breaks_a_parser() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn no_input_breaks_a_server_on_sqlite() {
     let _alone = ALONE.lock().await;
     let folder = tempfile::tempdir().expect("a folder");

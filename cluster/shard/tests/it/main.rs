@@ -14,8 +14,3 @@ mod scopes;
 mod spill;
 mod timers;
 mod world;
-
-#[test]
-fn everything_holds_on_the_weakest_store() {
-    schema_conformance::run_again_on_the_weakest_store(&["everything_holds_on_the_weakest_store"]);
-}

@@ -282,7 +282,7 @@ async fn drain_stores_what_was_behind() {
 
 /// The ids of a range end; the lane takes the next range and goes on.
 #[tokio::test]
-#[ignore = "gives out a million ids, which takes ten seconds without optimisation"]
+#[ignore = "slow: it allocates a million ids"]
 async fn a_used_up_range_is_renewed() {
     let world = World::new();
     world.start("w").await.unwrap();

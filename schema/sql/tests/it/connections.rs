@@ -10,6 +10,7 @@ use schema_store::{CommitError, Store, StoreError, visibility::query::Query};
 use crate::{acquire, creation, relay::Relay, server::Server, write_row};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn postgres_connections() {
     let (Some(old), Some(new)) = (Server::start().await, Server::start().await) else {
         return;

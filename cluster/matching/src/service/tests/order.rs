@@ -84,7 +84,7 @@ async fn a_new_tenant_is_served_within_one_round() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "stores a million tasks"]
+#[ignore = "slow: it stores a million tasks"]
 async fn a_new_tenant_is_served_within_one_round_of_ten_thousand() {
     check_tenants(10_000, 100).await;
 }
