@@ -3,9 +3,9 @@
 
 SLICES_MAX=5
 
-# The names of the slices, in order, without the base.
+# The names of the slices, in order.
 SLICES=()
-# The stages of each slice, and of `base`.
+# The stages of each slice, of `base` and of `release`.
 declare -A STAGES_OF=()
 # By stage.
 declare -A KIND=() ABOUT=() NEEDS=()
@@ -32,14 +32,14 @@ load_catalog() {
   local file name stages
   for file in "$CI_DIR"/stages/*.sh; do load_stage "$(basename "$file" .sh)"; done
   while read -r name stages; do
-    [ "$name" = base ] || SLICES+=("$name")
+    [[ $name =~ ^(base|release)$ ]] || SLICES+=("$name")
     STAGES_OF[$name]=$stages
   done < <(tr -d '\r' <"$CI_DIR/slices" | grep -vE '^\s*(#|$)')
   CURRENT_SLICE=$(tr -d '[:space:]' <"$CI_DIR/current-slice")
 }
 
 is_stage() { [ -n "$1" ] && [ -n "${KIND[$1]:-}" ]; }
-is_slice() { [ -n "$1" ] && [ "$1" != base ] && [ -n "${STAGES_OF[$1]:-}" ]; }
+is_slice() { [ -n "$1" ] && [ -n "${STAGES_OF[$1]:-}" ] && [[ " ${SLICES[*]} " == *" $1 "* ]]; }
 
 # Prints each mistake that would keep a stage from running, one on each line.
 catalog_errors() {
@@ -57,7 +57,9 @@ catalog_errors() {
   for name in $listed; do
     [ -f "$CI_DIR/stages/$name.sh" ] || echo ".ci/slices lists '$name', but .ci/stages/$name.sh does not exist"
   done
-  [ -n "${STAGES_OF[base]:-}" ] || echo '.ci/slices has no line for the base'
+  for name in base release; do
+    [ -n "${STAGES_OF[$name]:-}" ] || echo ".ci/slices has no line '$name'"
+  done
   [ ${#SLICES[@]} -le "$SLICES_MAX" ] || echo ".ci/slices has more than $SLICES_MAX slices"
   is_slice "$CURRENT_SLICE" || echo ".ci/current-slice names '$CURRENT_SLICE'; expected one of: ${SLICES[*]}"
 }
@@ -71,7 +73,7 @@ next_slice() {
 
 list_stages() {
   local slice name
-  for slice in base "${SLICES[@]}"; do
+  for slice in base "${SLICES[@]}" release; do
     if [ "$slice" = "$CURRENT_SLICE" ]; then echo "$slice (current)"; else echo "$slice"; fi
     for name in ${STAGES_OF[$slice]}; do printf '  %-17s %-9s %s\n' "$name" "${KIND[$name]}" "${ABOUT[$name]}"; done
   done

@@ -64,10 +64,12 @@ need_optimised() { cargo build --locked --profile simulation; }
 
 # $INSTALLED_BIN, from `cargo install --git`. It runs outside the checkout, so that .cargo/config.toml
 # does not apply. `--debug` saves the optimisation, which the stages that need `optimised` cover.
+# Like the builds that users get, and unlike the others here, it has no debug assertions.
 need_installed() {
   local url="file://$PWD" commit
   commit=$(git rev-parse HEAD)
   (cd "$WORK" && CARGO_TARGET_DIR="$CACHE/install-target" CARGO_PROFILE_DEV_DEBUG=false \
+    CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false CARGO_PROFILE_DEV_OVERFLOW_CHECKS=false \
     cargo install --locked --git "$url" --rev "$commit" meridian --debug --root "${INSTALLED_BIN%/bin/*}")
   rm -rf "$CACHE/install-target" "$CARGO_HOME/git"
 }
@@ -124,6 +126,7 @@ need_style_tools() {
   pip_install -r scenarios/console/requirements.txt -r scenarios/deploy/requirements.txt \
     -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1
   conda_install shellcheck 0.11.0 shellcheck
+  conda_install actionlint 1.7.12 actionlint
 }
 
 need_cargo_deny() { conda_install cargo-deny 0.19.0 cargo-deny; }
@@ -210,6 +213,9 @@ build_releases() {
 }
 
 need_last_release() { build_releases -1:; }
+
+# The last release whose generated pairs have no description.
+need_release_0_5() { build_releases 4:5; }
 
 need_older_releases() { build_releases :-1; }
 

@@ -26,8 +26,6 @@ step() {
 
 mapfile -t packages < <(for file in "$@"; do package_of "$file"; done | sort -u)
 echo "changed crates: ${packages[*]:-none}"
-# Without the recorded histories, their tests print SKIPPED.
-[ -d "$MERIDIAN_FIXTURES" ] || unset MERIDIAN_FIXTURES
 
 cargo_test() { without_warnings with_clippy cargo test --locked "$@"; }
 step layers cargo_test --package xtask

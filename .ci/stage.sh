@@ -16,6 +16,22 @@ check_deployment() {
   MERIDIAN_BIN=$2 no_proxy='*' unshare --net --mount "$PYTHON" -m "scenarios.deploy.$1" "${@:3}"
 }
 
+# install_packages FOLDER: installs the .deb and the tarball of `cargo xtask dist` in an empty root, and
+# checks them. $PACKAGED_BIN is then the installed binary.
+install_packages() {
+  local root="$WORK/root" file
+  mkdir -p "$root/var/lib/dpkg" "$root/usr/local"
+  # The empty root has no C library and no shell.
+  dpkg --root="$root" --log="$WORK/dpkg.log" --force-depends --force-script-chrootless --install "$1"/*.deb
+  tar -xzf "$1"/*.tar.gz --strip-components=1 -C "$root/usr/local"
+  for file in bin/meridian share/man/man1/meridian-server.1.gz share/bash-completion/completions/meridian; do
+    cmp "$root/usr/$file" "$root/usr/local/$file"
+  done
+  grep -q '^ExecStart=/usr/bin/meridian ' "$root/usr/lib/systemd/system/meridian.service"
+  PACKAGED_BIN="$root/usr/bin/meridian"
+  "$PACKAGED_BIN" server --check --config "$root/etc/meridian/meridian.yaml"
+}
+
 # go_vet PATTERN...: go vet checks whole packages, so its findings in unlinted files are dropped.
 go_vet() {
   local folder output status=0

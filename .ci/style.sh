@@ -15,6 +15,8 @@ check_links() { "$PYTHON" scenarios/manual/links.py; }
 check_ruff() { linted_files '*.py' | xargs -r -d '\n' "$PYTHON" -m ruff check --quiet --no-cache --target-version py311; }
 check_shellcheck() { linted_files '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources; }
 
+check_actionlint() { linted_files '.github/workflows/*' | xargs -r -d '\n' actionlint; }
+
 check_mypy() {
   linted_files '*.py' ':!*/tests/*' ':!*/test_*.py' ':!*_test.py' | xargs -r -d '\n' "$PYTHON" -m mypy \
     --config-file scenarios/pyproject.toml --cache-dir "$CACHE/mypy" --no-error-summary
@@ -36,7 +38,7 @@ need_style_tools
 # mypy takes about as long as the other checks together.
 for_each_line check <<<mypy &
 status=0
-printf '%s\n' ruff gofmt links shellcheck rustfmt | for_each_line check || status=1
+printf '%s\n' ruff gofmt links shellcheck actionlint rustfmt | for_each_line check || status=1
 wait $! || status=1
 [ "$status" -eq 0 ] || exit 1
 echo "style passed in $SECONDS s"

@@ -5,7 +5,7 @@ needs tests
 # fuzz simulated|sqlite|parser SEED INPUTS
 fuzz() {
   echo "$1, seed $2, $3 inputs"
-  MERIDIAN_FUZZ_SEED=$2 MERIDIAN_FUZZ_INPUTS=$3 "$FUZZER" "$1" >"$WORK/seed-$2.log" 2>&1 \
+  MERIDIAN_FUZZ_SEED=$2 MERIDIAN_FUZZ_INPUTS=$3 "$FUZZER" --include-ignored "$1" >"$WORK/seed-$2.log" 2>&1 \
     || fail_with_log "$WORK/seed-$2.log" "the fuzzer failed with seed $2"
   grep -q 'test result: ok\. [1-9]' "$WORK/seed-$2.log" || fail "no fuzz test matches '$1'"
 }

@@ -4,8 +4,13 @@
 set -euo pipefail
 ci=$(cd "$(dirname "$0")/.." && pwd)
 
-# Every stage of this repository is in the base or in exactly one slice.
+# Every stage of this repository is on exactly one line of .ci/slices.
 diff <(bash "$ci/run" list | awk '/^ / { print $1 }' | sort) <(basename --suffix=.sh "$ci"/stages/* | sort)
+
+# The GitHub workflow runs every slice, with the Rust release that Cargo.toml requires.
+diff <(sed -n 's/^ *- slice //p' "$ci/../.github/workflows/ci.yml") <(bash "$ci/run" list | awk '/^[a-z]/ { print $1 }' | grep -vxE 'base|release')
+rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$ci/../Cargo.toml")
+[ "$(grep -ho 'image: rust:[0-9]*\.[0-9]*' "$ci"/../.github/workflows/*.yml | sort -u)" = "image: rust:$rust" ]
 
 home=$(mktemp -d)
 trap 'rm -rf "$home"' EXIT
@@ -41,7 +46,8 @@ export -f await_file
 
 add_stage always alone 'stat --format="mtime %y" .ci/run; [ ! -e stray ]; touch stray'
 for name in a b c; do add_stage "$name" waits true; done
-printf 'base always\nfirst a\nsecond b c\n' >.ci/slices
+add_stage packaged alone 'echo "packages in $MERIDIAN_PACKAGES"'
+printf 'base always\nfirst a\nsecond b c\nrelease packaged\n' >.ci/slices
 echo first >.ci/current-slice
 commit
 
@@ -57,6 +63,9 @@ check 0 '' 'stages: always b c;'
 check 0 'slice first' 'stages: always a;'
 check 0 advance 'now first'
 check 0 all '^stages: 4 passed'
+check 0 base 'stages: always;'
+check 0 release 'stages: packaged;' "^packages in $(pwd -P)/target/packages$"
+check 2 'slice release' "unknown slice 'release'"
 check 0 'b b' '^stages: 1 passed'
 check 2 d "unknown stage 'd'"
 check 2 'slice third' "unknown slice 'third'"
