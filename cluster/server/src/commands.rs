@@ -221,6 +221,9 @@ async fn run_schema(command: SchemaCommand, output: Output) -> anyhow::Result<Ex
             .await
             .context("cannot set up the schema"),
         SchemaCommand::Upgrade(_) => {
+            // A step that waits for a lock logs the session that holds it. An error here means that
+            // the embedding program has set up logging, which serves as well.
+            let _ = init_logs(LogFormat::Pretty, "schema_sql=warn");
             crate::schema_guard::check_running_hosts(&config).await?;
             let upgraded = of_each(&config, SchemaAction::Upgrade, output).await;
             upgraded.context("cannot upgrade the schema")

@@ -50,7 +50,8 @@ impl Keyspace {
         let problem = if !exists && keyspace.session.options.replication_factor.is_none() {
             "does not exist; create it, or set replicationFactor and run `meridian schema setup`"
         } else if keyspace.has_table("executions").await? {
-            "has the tables of Temporal Server, which Meridian cannot use; choose another keyspace"
+            "has the tables of Temporal Server, which Meridian cannot use; choose another keyspace, \
+             and move the workflows with `meridian migrate`"
         } else {
             return Ok(keyspace);
         };

@@ -141,6 +141,20 @@ pub(crate) const RECORD_LEVEL: &str =
     "INSERT INTO schema_version_level (version, min_format_level) VALUES ($1, $2)
      ON CONFLICT (version) DO UPDATE SET min_format_level = excluded.min_format_level";
 
+/// Temporal Server's main database has the first of these tables, and its visibility database the second.
+pub(crate) const TEMPORAL_TABLES: [&str; 2] = ["current_executions", "executions_visibility"];
+
+/// A table that Meridian's main schema has had since its first release, and Temporal's does not have.
+pub(crate) const OWN_TABLE: &str = "history_branch";
+
+/// The error for a database that has one of [`TEMPORAL_TABLES`].
+pub(crate) fn temporal_database(database: &str) -> StoreError {
+    StoreError::Invalid(format!(
+        "{database} is a database of Temporal Server, which Meridian cannot use. Nothing in it was \
+         changed. Give Meridian an empty database, and move the workflows with `meridian migrate`"
+    ))
+}
+
 /// The full create scripts (dialect, text), for people and for the test that compares them with the steps.
 pub const fn latest() -> [(&'static str, &'static str); 3] {
     [

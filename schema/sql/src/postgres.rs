@@ -46,12 +46,14 @@ mod history;
 mod history_deletion;
 mod lane_log;
 mod lookups;
+mod migration;
 #[path = "plain/namespace.rs"]
 mod namespace;
 #[path = "plain/queue.rs"]
 mod queue;
 #[path = "plain/record.rs"]
 mod record;
+mod requirements;
 mod server;
 mod session;
 #[path = "plain/shard.rs"]
@@ -150,7 +152,9 @@ async fn prepare(server: &Arc<Server>, all: &AllOptions) -> Result<(), StoreErro
         false => (Purpose::Startup, Wish::Look),
     };
     let db = Database::connect(server, purpose, &all.stats).await?;
-    db.migrate(wish).await?.require_latest()?;
+    migration::migrate(server, &db, wish)
+        .await?
+        .require_latest()?;
     let mut tx = db.begin().await?;
     sqlx::query("DELETE FROM lane_commit WHERE written_at < now() - interval '1 day'")
         .execute(tx.conn())
@@ -165,8 +169,9 @@ pub(crate) async fn schema(options: &Options, wish: Wish) -> Result<Vec<SchemaSt
         Wish::Look => Purpose::Inspection,
         Wish::Upgrade => Purpose::Migration,
     };
-    let db = Database::connect(&Server::new(options)?, purpose, &Arc::default()).await?;
-    Ok(vec![db.migrate(wish).await?])
+    let server = Server::new(options)?;
+    let db = Database::connect(&server, purpose, &Arc::default()).await?;
+    Ok(vec![migration::migrate(&server, &db, wish).await?])
 }
 
 pub(crate) async fn create_database(options: &Options) -> Result<(), StoreError> {

@@ -86,6 +86,7 @@ struct Visibility {
 
 /// Opens both files, bringing their schemas up to date.
 pub(crate) async fn open(options: &Options, stats: Arc<Stats>) -> Result<Store, StoreError> {
+    startup::refuse_temporal_file(&options.path).await?;
     let (lock, stopped) = FileLock::take(&options.path)?;
     let lock = Arc::new(lock);
     let (main, beside) = databases(options);
@@ -135,6 +136,7 @@ pub(crate) async fn open(options: &Options, stats: Arc<Stats>) -> Result<Store, 
 
 /// Looks at the schemas, or upgrades them.
 pub(crate) async fn schema(options: &Options, wish: Wish) -> Result<Vec<SchemaStatus>, StoreError> {
+    startup::refuse_temporal_file(&options.path).await?;
     let (main, beside) = databases(options);
     let mut found = Vec::new();
     let _lock = match wish {

@@ -24,6 +24,7 @@ mod restored;
 mod returning;
 mod roles;
 mod samples;
+mod schema_upgrade;
 mod secrets;
 mod stores;
 mod terminal;

@@ -59,7 +59,7 @@ async fn applied(database: &str, conn: &mut Connection) -> Result<Vec<AppliedSte
         // Repeatable steps would adopt a table that only has the right name.
         (_, 0) => Err(StoreError::Invalid(format!(
             "{database} has tables of another program, such as Temporal Server: give Meridian an \
-             empty database"
+             empty database, and move Temporal's workflows with `meridian migrate`"
         ))),
         _ => {
             let rows = sqlx::query_as(migrate::APPLIED).fetch_all(conn);

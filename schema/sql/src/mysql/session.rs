@@ -208,6 +208,15 @@ impl Variables {
 }
 
 fn check_version(version: &str) -> Result<(), Unusable> {
+    // They report a version of MySQL, but TiDB can ignore shared row locks, and Vitess can commit a
+    // part of a transaction. Either would break the fence of a shard without an error.
+    let engines = ["TiDB", "Vitess"];
+    if let Some(engine) = engines.iter().find(|engine| version.contains(**engine)) {
+        return Err(Unusable::Unsupported(format!(
+            "runs on {engine}, so Meridian cannot rely on its transactions and row locks. Use a \
+             database on a single MySQL or MariaDB primary"
+        )));
+    }
     let numbers = version.split(|c: char| !c.is_ascii_digit());
     let numbers = numbers.map_while(|number| number.parse::<u32>().ok());
     let oldest = if version.contains("MariaDB") {
@@ -226,6 +235,13 @@ fn check_version(version: &str) -> Result<(), Unusable> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_engines_are_rejected() {
+        for version in ["8.0.40-Vitess", "8.0.30-TiDB-v8.5.0"] {
+            assert!(check_version(version).is_err(), "{version}");
+        }
+    }
 
     #[test]
     fn old_servers_are_rejected() {

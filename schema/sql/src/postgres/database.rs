@@ -1,4 +1,4 @@
-//! Connections, transactions, schema.
+//! Connections and transactions.
 
 use std::sync::Arc;
 
@@ -11,16 +11,9 @@ use super::{
     session::{POOLER_UNSUPPORTED, Session},
 };
 use crate::{
-    migrate::{self, Migration, SchemaStatus, Wish},
     pool::{CHECK_AFTER, Connector as _, Pool, Purpose},
     stats::Stats,
 };
-
-/// The oldest server version that has everything the statements use.
-const SERVER_VERSION_MIN: i64 = 130_000;
-
-/// The lock of migrations: any number that no other program uses on this database.
-const MIGRATION_LOCK: i64 = 0x6d65_7269_6469_616e;
 
 /// A server's database, through one pool. Clones share the pool.
 #[derive(Clone)]
@@ -123,119 +116,11 @@ impl Database {
         let (version,): (i64,) = version.await.map_err(fail)?;
         Ok(version)
     }
-
-    /// Returns the database's encoding unless it can store all text. SQL_ASCII stores any bytes.
-    async fn unsuitable_encoding(&self) -> Result<Option<String>, StoreError> {
-        let mut conn = self.take().await?;
-        let read = sqlx::query_as("SELECT current_setting('server_encoding')").fetch_one(&mut conn);
-        let (encoding,): (String,) = read.await.map_err(fail)?;
-        Ok(Some(encoding).filter(|name| name != "UTF8" && name != "SQL_ASCII"))
-    }
-
-    /// Looks at the schema, or upgrades it. Processes that start together wait for each other.
-    pub(super) async fn migrate(&self, wish: Wish) -> Result<SchemaStatus, StoreError> {
-        let version = self.server_version().await?;
-        if version < SERVER_VERSION_MIN {
-            return Err(StoreError::Invalid(format!(
-                "{} runs PostgreSQL {}; version 13 or later is required",
-                self.name,
-                version / 10_000
-            )));
-        }
-        let encoding = self.unsuitable_encoding().await?;
-        loop {
-            let mut tx = self.begin().await?;
-            if wish == Wish::Upgrade {
-                sqlx::query("SELECT pg_advisory_xact_lock($1)")
-                    .bind(MIGRATION_LOCK)
-                    .execute(tx.conn())
-                    .await
-                    .map_err(fail)?;
-            }
-            let applied = applied(tx.conn()).await?;
-            if let Some(encoding) = encoding.as_ref().filter(|_| applied.is_empty()) {
-                return Err(StoreError::Invalid(format!(
-                    "{} has the encoding {encoding}, which cannot store all text: create the \
-                     database with `createdb --encoding UTF8 --template template0`",
-                    self.name
-                )));
-            }
-            let mut levels = Vec::new();
-            if applied.len() > migrate::POSTGRES.len() {
-                let read = sqlx::query_as(migrate::LEVELS).fetch_all(tx.conn());
-                levels = read.await.map_err(fail)?;
-            }
-            let pending = migrate::pending(&self.name, migrate::POSTGRES, &applied, &levels)?;
-            match pending.first() {
-                Some(step) if wish == Wish::Upgrade => {
-                    apply(tx.conn(), step).await?;
-                    tx.commit().await?;
-                    tracing::info!(
-                        database = self.name,
-                        version = step.version,
-                        step = step.name,
-                        "schema step applied"
-                    );
-                }
-                _ => {
-                    if let Some(encoding) = encoding {
-                        tracing::warn!(
-                            database = self.name,
-                            encoding,
-                            "the database's encoding cannot store all text; dump it and restore it \
-                             into a UTF8 database"
-                        );
-                    }
-                    let version = applied.last().map_or(0, |(version, _)| *version);
-                    let name = self.name.clone();
-                    return Ok(migrate::status(name, migrate::POSTGRES, version, &levels));
-                }
-            }
-        }
-    }
 }
 
 /// A transaction that cannot begin says nothing about the caller's request.
 fn unavailable(error: sqlx::Error) -> StoreError {
     StoreError::Unavailable(message(&error))
-}
-
-async fn applied(conn: &mut Connection) -> Result<Vec<(i64, String)>, StoreError> {
-    let table =
-        sqlx::query_as("SELECT to_regclass('schema_version') IS NOT NULL").fetch_one(&mut *conn);
-    let (is_there,): (bool,) = table.await.map_err(fail)?;
-    if !is_there {
-        return Ok(Vec::new());
-    }
-    sqlx::query_as(migrate::APPLIED)
-        .fetch_all(conn)
-        .await
-        .map_err(fail)
-}
-
-async fn apply(conn: &mut Connection, step: &Migration) -> Result<(), StoreError> {
-    sqlx::raw_sql(migrate::VERSION_TABLE)
-        .execute(&mut *conn)
-        .await
-        .map_err(fail)?;
-    sqlx::raw_sql(step.sql)
-        .execute(&mut *conn)
-        .await
-        .map_err(fail)?;
-    sqlx::query(migrate::RECORD_LEVEL)
-        .bind(step.version)
-        .bind(i64::from(step.min_format_level.get()))
-        .execute(&mut *conn)
-        .await
-        .map_err(fail)?;
-    sqlx::query(migrate::NOTE)
-        .bind(step.version)
-        .bind(step.name)
-        .bind(step.checksum())
-        .execute(conn)
-        .await
-        .map_err(fail)?;
-    Ok(())
 }
 
 impl Tx<'_> {

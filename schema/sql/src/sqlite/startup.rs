@@ -7,7 +7,7 @@ use std::{
 };
 
 use schema_store::StoreError;
-use sqlx::SqliteConnection;
+use sqlx::{Connection, SqliteConnection, sqlite::SqliteConnectOptions};
 
 use super::{
     database::Database,
@@ -15,9 +15,35 @@ use super::{
     lock::Stopped,
     mark::{Mark, Noted, path_of},
 };
+use crate::migrate;
 
 /// In the header (`application_id`) of a database that is a copy which was put back, until conclusions were drawn.
 const COPY: i32 = 0x636f_7079;
+
+/// Fails for a file of Temporal Server. Call it first: even opening the file for writes changes its
+/// journal mode.
+pub(super) async fn refuse_temporal_file(file: &Path) -> Result<(), StoreError> {
+    // SQLite would delete the write-ahead log of an empty file, which `check_files` must see first.
+    if !has_content(file) {
+        return Ok(());
+    }
+    // The later checks report a file that cannot be read.
+    let tables = read_table_names(file).await.unwrap_or_default();
+    let has = |table: &str| tables.iter().any(|name| name == table);
+    if !has(migrate::OWN_TABLE) && migrate::TEMPORAL_TABLES.into_iter().any(has) {
+        return Err(migrate::temporal_database(&file.display().to_string()));
+    }
+    Ok(())
+}
+
+async fn read_table_names(file: &Path) -> sqlx::Result<Vec<String>> {
+    let options = SqliteConnectOptions::new().filename(file).read_only(true);
+    let mut conn = SqliteConnection::connect_with(&options).await?;
+    let names = sqlx::query_scalar("SELECT name FROM sqlite_master WHERE type = 'table'");
+    let names = names.fetch_all(&mut conn).await;
+    conn.close().await?;
+    names
+}
 
 /// Looks at the files before SQLite makes a new one where one is missing.
 pub(super) fn check_files(

@@ -17,6 +17,7 @@ mod snapshots;
 mod sqlite;
 mod stopping;
 mod tls;
+mod upgrades;
 
 use proto_ids::{RunKey, ShardId, TaskId, Timestamp};
 use schema_store::{

@@ -37,6 +37,7 @@ pub(super) async fn mistakes_are_reported_before_any_write(server: &Mysqld) {
         .run("CREATE TABLE schema_version (db_name TEXT)")
         .await;
     fails(|_| {}, "tables of another program").await;
+    fails(|_| {}, "`meridian migrate`").await;
     assert!(
         server
             .run("DROP TABLE schema_version; SHOW TABLES")
