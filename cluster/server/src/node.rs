@@ -199,6 +199,7 @@ impl Node {
                 context.store.cluster.clone(),
                 membership.clone(),
                 context.overload.clone(),
+                running.shards.clone(),
                 tasks,
             )
             .await;

@@ -79,6 +79,8 @@ struct ShardsInner {
     executes: AtomicBool,
     /// One per shard of the cluster.
     slots: Vec<Slot>,
+    /// Why an acquisition failed in the last round of `reconcile`, if one did.
+    acquisition_error: Mutex<Option<String>>,
     draining: CancellationToken,
 }
 
@@ -132,6 +134,7 @@ impl Shards {
                 lanes,
                 executes: AtomicBool::new(false),
                 slots,
+                acquisition_error: Mutex::default(),
                 draining: CancellationToken::new(),
             }),
             Reveals::Confirmed,
@@ -249,6 +252,12 @@ impl Shards {
         let all = (1..=self.count()).map(ShardId::new);
         all.filter(|id| self.is_mine(*id).is_ok() && matches!(self.live(*id), Ok(None)))
             .collect()
+    }
+
+    /// Returns the cause if this process has failed to acquire its shards, and serves none.
+    pub fn why_none_is_served(&self) -> Option<String> {
+        let error = self.0.acquisition_error.lock().clone()?;
+        self.owned().is_empty().then_some(error)
     }
 
     /// Returns when the store has answered a read, and the writes that were waiting for it have ended.
@@ -425,17 +434,18 @@ impl Shards {
         .await;
         let acquired = stream::iter(self.missing()).map(|id| async move {
             match self.acquire(id).await {
-                Ok(_) | Err(ShardError::NotOwner { .. }) => true,
+                Ok(_) | Err(ShardError::NotOwner { .. }) => None,
                 Err(error) => {
                     tracing::warn!(shard = %id, %error, "cannot acquire the shard; retrying");
-                    false
+                    Some(error)
                 }
             }
         });
-        acquired
+        let errors = acquired
             .buffer_unordered(PARALLEL)
-            .filter(|ok| std::future::ready(!ok))
-            .count()
-            .await
+            .filter_map(std::future::ready);
+        let errors: Vec<ShardError> = errors.collect().await;
+        *self.0.acquisition_error.lock() = errors.first().map(ToString::to_string);
+        errors.len()
     }
 }

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use scenarios_launcher::Cluster;
+use sqlx::{Connection, Executor, PgConnection};
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
@@ -98,4 +99,27 @@ async fn a_frontend_without_owners_or_without_store_lives_and_is_not_ready() {
     tells(&cluster, &READY, "ready").await;
     drop(postgres);
     tells(&cluster, &LIVE, "cannot be reached").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_host_that_can_load_no_shard_is_not_ready() {
+    let Some(postgres) = postgres::start().await else {
+        return;
+    };
+    let dir = tempfile::tempdir().expect("folder");
+    let mut cluster = create_cluster(dir.path(), &postgres, &[]).await;
+    let mut database = PgConnection::connect(&postgres.url("meridian"))
+        .await
+        .unwrap();
+    let refuse = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN RAISE insufficient_privilege; END';
+        CREATE TRIGGER refuse BEFORE INSERT OR UPDATE ON shard FOR EACH ROW EXECUTE FUNCTION refuse()";
+    database.execute(refuse).await.unwrap();
+    cluster.hosts[0].start().unwrap();
+    tells(&cluster, &LIVE, "can load none of its shards").await;
+    database
+        .execute("DROP FUNCTION refuse CASCADE")
+        .await
+        .unwrap();
+    tells(&cluster, &READY, "ready").await;
 }

@@ -10,6 +10,7 @@ use cluster_runtime::{
     Beat, Overload,
     task::{TaskKind, Tasks},
 };
+use cluster_shard::Shards;
 use schema_store::{StoreError, cluster::ClusterStore};
 use tokio::sync::watch;
 
@@ -66,17 +67,26 @@ impl Health {
         store: Arc<dyn ClusterStore>,
         membership: Membership,
         overload: Overload,
+        shards: Option<Shards>,
         tasks: &Tasks,
     ) {
-        self.look(store.as_ref(), &membership, &overload).await;
+        self.look(store.as_ref(), &membership, &overload, shards.as_ref())
+            .await;
         let health = self.clone();
         let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "health", move || {
             let (health, store, membership) = (health.clone(), store.clone(), membership.clone());
             let overload = overload.clone();
+            let shards = shards.clone();
             async move {
                 health
-                    .keep_looking(store.as_ref(), &membership, &overload, beat)
+                    .keep_looking(
+                        store.as_ref(),
+                        &membership,
+                        &overload,
+                        shards.as_ref(),
+                        beat,
+                    )
                     .await
             }
         });
@@ -87,6 +97,7 @@ impl Health {
         store: &dyn ClusterStore,
         membership: &Membership,
         overload: &Overload,
+        shards: Option<&Shards>,
         beat: Beat,
     ) {
         let mut hosts = membership.watch(Role::History);
@@ -96,11 +107,17 @@ impl Health {
                 _ = hosts.changed() => {}
                 () = beat.sleep(ASK_EVERY) => {}
             }
-            self.look(store, membership, overload).await;
+            self.look(store, membership, overload, shards).await;
         }
     }
 
-    async fn look(&self, store: &dyn ClusterStore, membership: &Membership, overload: &Overload) {
+    async fn look(
+        &self,
+        store: &dyn ClusterStore,
+        membership: &Membership,
+        overload: &Overload,
+        shards: Option<&Shards>,
+    ) {
         let mut faults = Vec::new();
         match tokio::time::timeout(ANSWER_WITHIN, store.cluster_check_health()).await {
             // A full one, or one that changes under the read, is there.
@@ -117,6 +134,11 @@ impl Health {
                 .is_some_and(|length| length >= ANSWER_WITHIN)
         {
             faults.push("commits to the store are failing".into());
+        }
+        if faults.is_empty()
+            && let Some(cause) = shards.and_then(Shards::why_none_is_served)
+        {
+            faults.push(format!("this host can load none of its shards: {cause}"));
         }
         if let Some(reason) = Role::ALL
             .into_iter()
@@ -206,7 +228,7 @@ mod tests {
         assert!(!health.state().is_live && !health.state().is_ready());
         health.set_live(true);
         health
-            .look(&database, &alone(Role::History), &overload)
+            .look(&database, &alone(Role::History), &overload, None)
             .await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
@@ -214,18 +236,18 @@ mod tests {
 
         database.0.store(true, Ordering::Relaxed);
         health
-            .look(&database, &alone(Role::History), &overload)
+            .look(&database, &alone(Role::History), &overload, None)
             .await;
         assert!(health.state().is_ready());
         health
-            .look(&database, &alone(Role::Frontend), &overload)
+            .look(&database, &alone(Role::Frontend), &overload, None)
             .await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
         assert_eq!(state.faults, ["no history host is available to own shards"]);
 
         health
-            .look(&database, &alone(Role::History), &overload)
+            .look(&database, &alone(Role::History), &overload, None)
             .await;
         health.set_live(false);
         assert!(!health.state().is_ready(), "it stops");
@@ -238,10 +260,10 @@ mod tests {
         overload.commit_begins(Duration::ZERO);
         overload.commit_failed();
         tokio::time::sleep(2 * ANSWER_WITHIN).await;
-        health.look(&database, &hosts, &overload).await;
+        health.look(&database, &hosts, &overload, None).await;
         assert_eq!(health.state().faults, ["commits to the store are failing"]);
         overload.commit_ended();
-        health.look(&database, &hosts, &overload).await;
+        health.look(&database, &hosts, &overload, None).await;
         assert_eq!(health.state().faults, [""; 0]);
     }
 }
