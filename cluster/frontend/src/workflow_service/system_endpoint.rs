@@ -31,6 +31,9 @@ pub(super) fn check(host: &Host, call: &Call, commands: &[Command]) -> Result<()
         .iter()
         .filter_map(|command| embedded_request(command, limits))
     {
+        // Temporal and 0.5.0 accept any size here, and a refusal would stall the workflow. The
+        // payload limit of the whole request still applies.
+        request.user_metadata = None;
         signal_with_start::check(&mut request, limits, aliases)?;
     }
     Ok(())

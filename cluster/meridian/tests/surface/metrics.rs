@@ -234,6 +234,12 @@ pub fn assert_legacy_values(seen: &Observed) {
             1.0,
         ),
         (west, "meridian_shards_owned{", 2.0),
+        (west, r#"persistence_requests{operation="CountTasks""#, 0.0),
+        (
+            west,
+            r#"persistence_latency_count{operation="CountTasks""#,
+            0.0,
+        ),
         (
             east,
             r#"meridian_replication_tasks_total{remote_cluster="west",outcome="applied""#,

@@ -30,6 +30,9 @@ const STATS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const LETTERS_EVERY: Duration = Duration::from_secs(10);
 /// The prefixes of queues that hold logs. They can have millions of messages.
 const LOGS: [&str; 2] = [cluster_audit::COPIES, cluster_shard::TOMBSTONES];
+/// A database call of 0.5.0 that no store makes any more. Its series stay at zero, so that queries
+/// that name it still return a result.
+const UNUSED_OPERATION: &str = "CountTasks";
 
 /// Tells once which program runs, so that a dashboard can show versions and restarts.
 pub(super) fn program(metrics: &Metrics) {
@@ -63,8 +66,11 @@ struct PartMetrics {
 
 impl StoreMetrics {
     pub(super) fn new(metrics: &Metrics) -> Arc<Self> {
+        let main = PartMetrics::new(metrics, "persistence");
+        main.requests.with_label_values(&[UNUSED_OPERATION]);
+        main.latency.with_label_values(&[UNUSED_OPERATION]);
         Arc::new(Self {
-            main: PartMetrics::new(metrics, "persistence"),
+            main,
             visibility: PartMetrics::new(metrics, "visibility_persistence"),
         })
     }

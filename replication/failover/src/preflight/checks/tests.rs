@@ -199,6 +199,19 @@ fn an_unreadable_fact_is_unknown_and_blocks_only_in_strict_mode() {
     assert_eq!(report(&evidence, true).verdict(), Verdict::NoGo);
 }
 
+#[test]
+fn streams_that_are_down_in_both_directions_are_a_loss_in_strict_mode_too() {
+    let mut evidence = healthy();
+    evidence.streams.as_mut().unwrap().connected = 0;
+    facts(&mut evidence.target).connected_shards = [("west".into(), 0)].into();
+    let strict = report(&evidence, true);
+    assert_eq!(
+        names(&strict, CheckStatus::Fail),
+        ["streams", "reverse-streams"]
+    );
+    assert_eq!(strict.verdict(), Verdict::GoWithLoss);
+}
+
 fn judge(evidence: &Evidence) -> (Verdict, ReadinessState) {
     let readiness = report(evidence, false).readiness.unwrap();
     (readiness.verdict(), readiness.state())

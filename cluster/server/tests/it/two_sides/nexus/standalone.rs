@@ -1,7 +1,8 @@
 //! Standalone Nexus operations across a failover.
 
 use proto_messages::temporal::api::{
-    enums::v1::NexusOperationWaitStage as Stage,
+    common::v1::Payload,
+    enums::v1::NexusOperationWaitStage as Stage, sdk::v1::UserMetadata,
     workflowservice::v1::poll_nexus_operation_execution_response::Outcome,
 };
 use scenarios_sim::test_env::simulate;
@@ -107,5 +108,53 @@ async fn standalone_operations_and_the_system_endpoint_are_off_by_default() {
             .contains("history.enableSignalWithStartFromWorkflow"),
         "{error}"
     );
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn the_system_endpoint_accepts_a_summary_above_the_limit_of_clients() {
+    simulate();
+    let (west, east) = with_bank(&[("history.enableSignalWithStartFromWorkflow", "true")]).await;
+    west.begin(starting("a")).await;
+    let summary = Payload {
+        data: vec![b's'; 1_000].into(),
+        ..Default::default()
+    };
+    let input = api::SignalWithStartWorkflowExecutionRequest {
+        workflow_id: "b".into(),
+        signal_name: "wake".into(),
+        workflow_type: starting("b").workflow_type,
+        task_queue: starting("b").task_queue,
+        user_metadata: Some(UserMetadata {
+            summary: Some(summary),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let attributes = ScheduleNexusOperationCommandAttributes {
+        endpoint: "__temporal_system".into(),
+        service: "temporal.api.workflowservice.v1.WorkflowService".into(),
+        operation: "SignalWithStartWorkflowExecution".into(),
+        input: Some(Payload {
+            metadata: [("encoding".into(), "binary/protobuf".into())].into(),
+            data: prost::Message::encode_to_vec(&input).into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let request = api::RespondWorkflowTaskCompletedRequest {
+        commands: command(
+            CommandType::ScheduleNexusOperation,
+            Attributes::ScheduleNexusOperationCommandAttributes(attributes),
+        ),
+        ..completion(&west.task("a").await)
+    };
+    let completed = west
+        .workflows()
+        .respond_workflow_task_completed(request)
+        .await;
+    completed.expect("the command is accepted");
+    let events = west.task("b").await.history.unwrap().events;
+    assert_eq!(events[0].user_metadata, input.user_metadata);
     stop([west, east]).await;
 }
