@@ -69,21 +69,32 @@ pub async fn accept(cluster: &Cluster, update_id: &str) {
         ..Default::default()
     };
     let mut client = cluster.workflows();
-    let (sent, ()) = tokio::join!(client.update_workflow_execution(request), async {
-        let task = cluster.task("a").await;
-        let Some(SequencingId::EventId(after)) = task.messages[0].sequencing_id else {
-            panic!("{task:?}");
-        };
-        let acceptance = update::Acceptance {
-            accepted_request_message_id: task.messages[0].id.clone(),
-            accepted_request_sequencing_event_id: after,
-            accepted_request: None,
-        };
-        let mut answer = completion(&task);
-        answer.messages = vec![message(update_id, &acceptance)];
-        cluster.answer(answer).await;
-    });
+    // The update travels in a speculative task, which is lost if the simulator's small cache evicts
+    // the run. The server then offers the update again, so the worker polls again, as SDKs do.
+    let worker = async { while !try_to_accept(cluster, update_id).await {} };
+    let (sent, ()) = tokio::join!(client.update_workflow_execution(request), worker);
     assert_eq!(sent.unwrap().into_inner().stage(), Stage::Accepted);
+}
+
+/// Takes the next task of `a`, and accepts its update. Returns false if that task no longer exists.
+async fn try_to_accept(cluster: &Cluster, update_id: &str) -> bool {
+    let task = cluster.task("a").await;
+    let Some(SequencingId::EventId(after)) = task.messages[0].sequencing_id else {
+        panic!("{task:?}");
+    };
+    let acceptance = update::Acceptance {
+        accepted_request_message_id: task.messages[0].id.clone(),
+        accepted_request_sequencing_event_id: after,
+        accepted_request: None,
+    };
+    let mut answer = completion(&task);
+    answer.messages = vec![message(update_id, &acceptance)];
+    let mut worker = cluster.workflows();
+    match worker.respond_workflow_task_completed(answer).await {
+        Ok(_) => true,
+        Err(error) if error.code() == tonic::Code::NotFound => false,
+        Err(error) => panic!("{error}"),
+    }
 }
 
 /// A worker completes an update; whether that is taken.
