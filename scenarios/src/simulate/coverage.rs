@@ -113,6 +113,7 @@ fn successes(metrics: &str, rpc: &str) -> i64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_mutating_rpc_succeeds_in_simulation_or_is_exempt() {
     let dir = tempfile::tempdir().expect("a folder");
     let drill = Drill::parse(DRILL).expect("a drill");

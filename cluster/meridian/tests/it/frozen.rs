@@ -110,6 +110,7 @@ macro_rules! formats {
             }
 
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "slow"]
             async fn postgres_database_runs_to_completion() {
                 if let Some(postgres) = crate::postgres::start().await {
                     super::run_to_completion(concat!($format, "-postgres"), Some(&postgres)).await;

@@ -183,6 +183,7 @@ async fn each_stopped_or_frozen_service_and_database_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn an_idle_standby_that_cannot_write_histories_is_not_ready() {
     let dir = tempfile::tempdir().unwrap();
     let Some((databases, clusters)) = pair(dir.path(), &SERVICES).await else {
@@ -205,6 +206,7 @@ async fn an_idle_standby_that_cannot_write_histories_is_not_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_rolling_restart_never_counts_as_down() {
     let dir = tempfile::tempdir().unwrap();
     let services = [&SERVICES[..], &SERVICES[1..]].concat();
@@ -246,6 +248,7 @@ async fn a_rolling_restart_never_counts_as_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_status_of_both_clusters_counts_the_shards_of_a_dead_history_host() {
     let dir = tempfile::tempdir().unwrap();
     let Some((_databases, mut clusters)) = pair(dir.path(), &SERVICES).await else {

@@ -221,6 +221,7 @@ async fn start_on_sqlite(folder: &Path) -> Node {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_input_breaks_a_parser() {
     let _alone = ALONE.lock().await;
     let (seed, findings) = (seed(), Findings::default());

@@ -1,8 +1,7 @@
 //! Standalone Nexus operations across a failover.
 
 use proto_messages::temporal::api::{
-    common::v1::Payload,
-    enums::v1::NexusOperationWaitStage as Stage, sdk::v1::UserMetadata,
+    common::v1::Payload, enums::v1::NexusOperationWaitStage as Stage, sdk::v1::UserMetadata,
     workflowservice::v1::poll_nexus_operation_execution_response::Outcome,
 };
 use scenarios_sim::test_env::simulate;
