@@ -10,7 +10,9 @@ run() {
   install_packages "$MERIDIAN_PACKAGES"
   version=$("$PACKAGED_BIN" --version)
   echo "$version"
-  [[ $version == *"commit $(git rev-parse --short=8 HEAD)"* ]] || fail "the packages are from another commit; run 'cargo xtask dist' again"
+  [[ $version == *"commit $(git rev-parse --short=8 HEAD),"* ]] ||
+    fail "the packages are from another commit or a modified tree; commit, and run 'cargo xtask dist' again"
+  [[ ${GITHUB_REF_TYPE:-} != tag || $version == "meridian ${GITHUB_REF_NAME#v} "* ]] || fail "the tag $GITHUB_REF_NAME names another version"
   check_deployment install "$PACKAGED_BIN"
   ! grep -q 'this build is not optimised' "$WORK/up.log" || fail 'the packaged binary is not optimised'
   MERIDIAN_BIN=$PACKAGED_BIN unshare --net bash -c 'ip link set lo up && exec "$@"' bash "$PYTHON" -m scenarios.trial.run --short

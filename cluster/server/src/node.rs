@@ -194,12 +194,14 @@ impl Node {
         }
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());
+        if let Some(shards) = &running.shards {
+            health.attach(shards.clone());
+        }
         health
             .follow(
                 context.store.cluster.clone(),
                 membership.clone(),
                 context.overload.clone(),
-                running.shards.clone(),
                 tasks,
             )
             .await;

@@ -71,6 +71,17 @@ fn start_queues(host: &Arc<Host>, dispatcher: &Arc<Dispatcher<Shard>>) {
 #[derive(Clone)]
 pub struct Shards(Arc<ShardsInner>, Reveals);
 
+/// Whether a process has been able to acquire its shards.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Acquisition {
+    /// It has just started, and serves no shard yet.
+    Pending,
+    /// It serves no shard, and acquiring one has failed with this error.
+    Failed(String),
+    /// It serves a shard, or the ring gives it none.
+    Done,
+}
+
 struct ShardsInner {
     host: Arc<Host>,
     dispatcher: Arc<Dispatcher<Shard>>,
@@ -79,8 +90,8 @@ struct ShardsInner {
     executes: AtomicBool,
     /// One per shard of the cluster.
     slots: Vec<Slot>,
-    /// Why an acquisition failed in the last round of `reconcile`, if one did.
-    acquisition_error: Mutex<Option<String>>,
+    /// How the last round of `reconcile` ended.
+    acquisition: Mutex<Acquisition>,
     draining: CancellationToken,
 }
 
@@ -134,7 +145,7 @@ impl Shards {
                 lanes,
                 executes: AtomicBool::new(false),
                 slots,
-                acquisition_error: Mutex::default(),
+                acquisition: Mutex::new(Acquisition::Pending),
                 draining: CancellationToken::new(),
             }),
             Reveals::Confirmed,
@@ -254,10 +265,14 @@ impl Shards {
             .collect()
     }
 
-    /// Returns the cause if this process has failed to acquire its shards, and serves none.
-    pub fn why_none_is_served(&self) -> Option<String> {
-        let error = self.0.acquisition_error.lock().clone()?;
-        self.owned().is_empty().then_some(error)
+    /// Returns whether this process has been able to acquire shards.
+    pub fn acquisition(&self) -> Acquisition {
+        let last_round = self.0.acquisition.lock().clone();
+        if last_round != Acquisition::Done && self.owned().is_empty() {
+            last_round
+        } else {
+            Acquisition::Done
+        }
     }
 
     /// Returns when the store has answered a read, and the writes that were waiting for it have ended.
@@ -445,7 +460,10 @@ impl Shards {
             .buffer_unordered(PARALLEL)
             .filter_map(std::future::ready);
         let errors: Vec<ShardError> = errors.collect().await;
-        *self.0.acquisition_error.lock() = errors.first().map(ToString::to_string);
+        *self.0.acquisition.lock() = match errors.first() {
+            Some(error) => Acquisition::Failed(error.to_string()),
+            None => Acquisition::Done,
+        };
         errors.len()
     }
 }

@@ -77,7 +77,7 @@ pub use cluster_shard_state::{
     LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, backup_reader,
     reader_name,
 };
-pub use controller::Shards;
+pub use controller::{Acquisition, Shards};
 pub use dlq::{TaskDlq, dlq_name};
 pub use error::{ReadError, ShardError, TxnError, UpdateError};
 pub use history::HistoryPage;

@@ -141,18 +141,28 @@ pub(crate) const RECORD_LEVEL: &str =
     "INSERT INTO schema_version_level (version, min_format_level) VALUES ($1, $2)
      ON CONFLICT (version) DO UPDATE SET min_format_level = excluded.min_format_level";
 
-/// Temporal Server's main database has the first of these tables, and its visibility database the second.
-pub(crate) const TEMPORAL_TABLES: [&str; 2] = ["current_executions", "executions_visibility"];
+/// The tables that identify Temporal Server's main database, and its visibility database.
+const TEMPORAL_TABLES: [&[&str]; 2] = [
+    &["executions", "current_executions"],
+    &["executions_visibility"],
+];
 
 /// A table that Meridian's main schema has had since its first release, and Temporal's does not have.
-pub(crate) const OWN_TABLE: &str = "history_branch";
+const OWN_TABLE: &str = "history_branch";
 
-/// The error for a database that has one of [`TEMPORAL_TABLES`].
-pub(crate) fn temporal_database(database: &str) -> StoreError {
-    StoreError::Invalid(format!(
+/// Fails if the database with these tables is one of Temporal Server.
+pub(crate) fn refuse_temporal(database: &str, tables: &[String]) -> Result<(), StoreError> {
+    let has = |table: &str| tables.iter().any(|name| name == table);
+    let has_all = |names: &[&str]| names.iter().copied().all(has);
+    // Meridian can share a database with other programs, so their tables matter only until it has
+    // its own.
+    if has(OWN_TABLE) || !TEMPORAL_TABLES.into_iter().any(has_all) {
+        return Ok(());
+    }
+    Err(StoreError::Invalid(format!(
         "{database} is a database of Temporal Server, which Meridian cannot use. Nothing in it was \
          changed. Give Meridian an empty database, and move the workflows with `meridian migrate`"
-    ))
+    )))
 }
 
 /// The full create scripts (dialect, text), for people and for the test that compares them with the steps.

@@ -93,7 +93,27 @@ fn compile(root: &Path, host: &str, flags: &[String]) -> anyhow::Result<()> {
     let flags = format!("build.rustflags={}", serde_json::to_string(flags)?);
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(arguments.split(' ')).current_dir(root);
+    if let Some(commit) = modified_commit(root) {
+        cargo.env("MERIDIAN_COMMIT", commit);
+    }
     output(cargo.args(["--target", host, "--config", &flags])).map(drop)
+}
+
+/// Returns the commit with a suffix if tracked files differ from it, so that the binary cannot pass
+/// for a build of that commit. Returns `None` for a clean checkout, and outside a checkout.
+fn modified_commit(root: &Path) -> Option<String> {
+    let arguments = "describe --always --abbrev=8 --exclude=* --dirty=-modified";
+    let mut git = Command::new("git");
+    let described = git
+        .args(arguments.split(' '))
+        .current_dir(root)
+        .output()
+        .ok()?;
+    let described = String::from_utf8(described.stdout).ok()?;
+    let described = described.trim();
+    described
+        .ends_with("-modified")
+        .then(|| described.to_owned())
 }
 
 /// Runs the workloads against `meridian up` on SQLite.

@@ -116,6 +116,19 @@ async fn a_host_that_can_load_no_shard_is_not_ready() {
         CREATE TRIGGER refuse BEFORE INSERT OR UPDATE ON shard FOR EACH ROW EXECUTE FUNCTION refuse()";
     database.execute(refuse).await.unwrap();
     cluster.hosts[0].start().unwrap();
+    // A script that waits for the first 200 would continue with the next host.
+    let begun = Instant::now();
+    loop {
+        let response = cluster.get(0, "/health/ready").await;
+        assert!(
+            !response.starts_with("HTTP/1.1 200") && begun.elapsed() < SEEN,
+            "{response}"
+        );
+        if response.contains("can load none of its shards") {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     tells(&cluster, &LIVE, "can load none of its shards").await;
     database
         .execute("DROP FUNCTION refuse CASCADE")

@@ -3,14 +3,17 @@
 //! service tells the first as the service without a name, the second for each service; over HTTP they are
 //! `/health/live` and `/health/ready` on the metrics port.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use cluster_membership::{Membership, Role};
 use cluster_runtime::{
     Beat, Overload,
     task::{TaskKind, Tasks},
 };
-use cluster_shard::Shards;
+use cluster_shard::{Acquisition, Shards};
 use schema_store::{StoreError, cluster::ClusterStore};
 use tokio::sync::watch;
 
@@ -20,8 +23,12 @@ const ASK_EVERY: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// A handle on what is known. Clones are the same.
-#[derive(Clone, Debug)]
-pub(crate) struct Health(watch::Sender<State>);
+#[derive(Clone)]
+pub(crate) struct Health {
+    observed: watch::Sender<State>,
+    /// Set once the history service runs in this process.
+    shards: Arc<OnceLock<Shards>>,
+}
 
 /// The state as last observed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,23 +48,48 @@ impl State {
 impl Health {
     /// Not yet.
     pub(crate) fn new() -> Self {
-        Self(watch::Sender::new(State {
-            is_live: false,
-            faults: vec!["the process is starting".into()],
-        }))
+        Self {
+            observed: watch::Sender::new(State {
+                is_live: false,
+                faults: vec!["the process is starting".into()],
+            }),
+            shards: Arc::default(),
+        }
     }
 
+    /// Returns the last observed state, with the shards as they are now. A rolling restart stops the
+    /// next host as soon as this one is ready, which can be before the next observation.
     pub(crate) fn state(&self) -> State {
-        self.0.borrow().clone()
+        let mut state = self.observed.borrow().clone();
+        if state.faults.is_empty() {
+            state.faults.extend(match self.acquisition() {
+                Acquisition::Pending => Some("this host has not loaded a shard yet".to_owned()),
+                Acquisition::Failed(cause) => Some(no_shard(&cause)),
+                Acquisition::Done => None,
+            });
+        }
+        state
+    }
+
+    /// Makes readiness depend on these shards too.
+    pub(crate) fn attach(&self, shards: Shards) {
+        // A process has one history service, so nothing is set yet.
+        let _ = self.shards.set(shards);
+    }
+
+    fn acquisition(&self) -> Acquisition {
+        self.shards
+            .get()
+            .map_or(Acquisition::Done, Shards::acquisition)
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<State> {
-        self.0.subscribe()
+        self.observed.subscribe()
     }
 
     /// The ports are served, or not any more.
     pub(crate) fn set_live(&self, is_live: bool) {
-        self.0
+        self.observed
             .send_if_modified(|state| std::mem::replace(&mut state.is_live, is_live) != is_live);
     }
 
@@ -67,26 +99,17 @@ impl Health {
         store: Arc<dyn ClusterStore>,
         membership: Membership,
         overload: Overload,
-        shards: Option<Shards>,
         tasks: &Tasks,
     ) {
-        self.look(store.as_ref(), &membership, &overload, shards.as_ref())
-            .await;
+        self.look(store.as_ref(), &membership, &overload).await;
         let health = self.clone();
         let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "health", move || {
             let (health, store, membership) = (health.clone(), store.clone(), membership.clone());
             let overload = overload.clone();
-            let shards = shards.clone();
             async move {
                 health
-                    .keep_looking(
-                        store.as_ref(),
-                        &membership,
-                        &overload,
-                        shards.as_ref(),
-                        beat,
-                    )
+                    .keep_looking(store.as_ref(), &membership, &overload, beat)
                     .await
             }
         });
@@ -97,7 +120,6 @@ impl Health {
         store: &dyn ClusterStore,
         membership: &Membership,
         overload: &Overload,
-        shards: Option<&Shards>,
         beat: Beat,
     ) {
         let mut hosts = membership.watch(Role::History);
@@ -107,17 +129,11 @@ impl Health {
                 _ = hosts.changed() => {}
                 () = beat.sleep(ASK_EVERY) => {}
             }
-            self.look(store, membership, overload, shards).await;
+            self.look(store, membership, overload).await;
         }
     }
 
-    async fn look(
-        &self,
-        store: &dyn ClusterStore,
-        membership: &Membership,
-        overload: &Overload,
-        shards: Option<&Shards>,
-    ) {
+    async fn look(&self, store: &dyn ClusterStore, membership: &Membership, overload: &Overload) {
         let mut faults = Vec::new();
         match tokio::time::timeout(ANSWER_WITHIN, store.cluster_check_health()).await {
             // A full one, or one that changes under the read, is there.
@@ -136,9 +152,9 @@ impl Health {
             faults.push("commits to the store are failing".into());
         }
         if faults.is_empty()
-            && let Some(cause) = shards.and_then(Shards::why_none_is_served)
+            && let Acquisition::Failed(cause) = self.acquisition()
         {
-            faults.push(format!("this host can load none of its shards: {cause}"));
+            faults.push(no_shard(&cause));
         }
         if let Some(reason) = Role::ALL
             .into_iter()
@@ -148,7 +164,7 @@ impl Health {
         } else if membership.ring(Role::History).is_empty() {
             faults.push("no history host is available to own shards".into());
         }
-        self.0.send_if_modified(|state| {
+        self.observed.send_if_modified(|state| {
             let differs = state.faults != faults;
             if differs && faults.is_empty() {
                 tracing::info!("ready to serve");
@@ -159,6 +175,10 @@ impl Health {
             differs
         });
     }
+}
+
+fn no_shard(cause: &str) -> String {
+    format!("this host can load none of its shards: {cause}")
 }
 
 #[cfg(test)]
@@ -228,7 +248,7 @@ mod tests {
         assert!(!health.state().is_live && !health.state().is_ready());
         health.set_live(true);
         health
-            .look(&database, &alone(Role::History), &overload, None)
+            .look(&database, &alone(Role::History), &overload)
             .await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
@@ -236,18 +256,18 @@ mod tests {
 
         database.0.store(true, Ordering::Relaxed);
         health
-            .look(&database, &alone(Role::History), &overload, None)
+            .look(&database, &alone(Role::History), &overload)
             .await;
         assert!(health.state().is_ready());
         health
-            .look(&database, &alone(Role::Frontend), &overload, None)
+            .look(&database, &alone(Role::Frontend), &overload)
             .await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
         assert_eq!(state.faults, ["no history host is available to own shards"]);
 
         health
-            .look(&database, &alone(Role::History), &overload, None)
+            .look(&database, &alone(Role::History), &overload)
             .await;
         health.set_live(false);
         assert!(!health.state().is_ready(), "it stops");
@@ -260,10 +280,10 @@ mod tests {
         overload.commit_begins(Duration::ZERO);
         overload.commit_failed();
         tokio::time::sleep(2 * ANSWER_WITHIN).await;
-        health.look(&database, &hosts, &overload, None).await;
+        health.look(&database, &hosts, &overload).await;
         assert_eq!(health.state().faults, ["commits to the store are failing"]);
         overload.commit_ended();
-        health.look(&database, &hosts, &overload, None).await;
+        health.look(&database, &hosts, &overload).await;
         assert_eq!(health.state().faults, [""; 0]);
     }
 }

@@ -46,7 +46,14 @@ fn verdict(evidence: &Evidence, checks: &[CheckResult], is_strict: bool) -> Verd
         CheckStatus::Pass => false,
         status => c.severity() == Loss && (status == CheckStatus::Fail || c.name == RUNS),
     };
-    if checks.iter().any(blocks) || is_strict && !strict_failures(evidence, checks).is_empty() {
+    // A link that is down in both directions is one fault, which `streams` reports as a loss.
+    let is_link_down = checks
+        .iter()
+        .any(|c| c.name == STREAMS && c.status() == CheckStatus::Fail);
+    let is_own_fault = |name: &&str| !(is_link_down && *name == REVERSE_STREAMS);
+    if checks.iter().any(blocks)
+        || is_strict && strict_failures(evidence, checks).iter().any(is_own_fault)
+    {
         Verdict::NoGo
     } else if checks.iter().any(loses) {
         Verdict::GoWithLoss
@@ -59,14 +66,10 @@ fn verdict(evidence: &Evidence, checks: &[CheckResult], is_strict: bool) -> Verd
 /// some results are always unknown, so only failures count.
 pub(crate) fn strict_failures<'a>(evidence: &Evidence, checks: &'a [CheckResult]) -> Vec<&'a str> {
     let is_source_failing = evidence.source.serving().and_then(any_failure).is_some();
-    let is_link_down = checks
-        .iter()
-        .any(|check| check.name == STREAMS && check.status() == CheckStatus::Fail);
     let counts = |check: &&CheckResult| match check.status() {
         CheckStatus::Pass => false,
-        // A fault of the active cluster must not prevent leaving it. A link that is down in both
-        // directions is one fault, which `streams` reports as a loss.
-        CheckStatus::Fail if check.name == REVERSE_STREAMS => !is_source_failing && !is_link_down,
+        // A fault of the active cluster must not prevent leaving it.
+        CheckStatus::Fail if check.name == REVERSE_STREAMS => !is_source_failing,
         CheckStatus::Fail => true,
         CheckStatus::Unknown | CheckStatus::Unspecified => {
             evidence.source.probe.is_ok() && evidence.source.commit_outage().is_none()

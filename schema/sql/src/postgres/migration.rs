@@ -33,6 +33,12 @@ const RETRY_FOR: Duration = Duration::from_secs(6 * 3_600);
 /// How often a second connection reads which sessions block a running step.
 const BLOCKERS_EVERY: Duration = Duration::from_millis(500);
 
+/// Makes the transaction create its objects beside the existing ones. The first schema of the default
+/// search path is named after the user, so it can differ between the roles that upgrade.
+const USE_EXISTING_SCHEMA: &str = "SELECT set_config('search_path',
+        relnamespace::regnamespace || ', ' || current_setting('search_path'), true)
+    FROM pg_class WHERE oid = to_regclass('schema_version')";
+
 /// Describes the sessions that block the backend `$1`. Returns NULL if there are none.
 const BLOCKERS: &str = "SELECT string_agg(
         format('process %s (%s)', pid, concat_ws(', ', nullif(application_name, ''), 'user ' || usename)),
@@ -207,6 +213,9 @@ async fn read_blockers(observer: &Database, backend: i32) -> Option<String> {
 
 async fn apply(conn: &mut Connection, step: &Migration) -> sqlx::Result<()> {
     sqlx::raw_sql(LIMIT_LOCK_WAITS).execute(&mut *conn).await?;
+    sqlx::raw_sql(USE_EXISTING_SCHEMA)
+        .execute(&mut *conn)
+        .await?;
     let objects: Vec<i64> = sqlx::query_scalar(OBJECTS).fetch_one(&mut *conn).await?;
     sqlx::raw_sql(migrate::VERSION_TABLE)
         .execute(&mut *conn)

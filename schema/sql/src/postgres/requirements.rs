@@ -18,6 +18,10 @@ const DISTRIBUTED_TABLES: &str = "SELECT count(*) FROM pg_dist_partition
         'run_item', 'current_run', 'outbox', 'timer', 'task_spill', 'shard_progress', 'lane_commit',
         'history_branch', 'history_node', 'task_queue', 'backlog_task']) AS name))";
 
+/// Lists the tables on the search path.
+const VISIBLE_TABLES: &str =
+    "SELECT relname::TEXT FROM pg_class WHERE relkind = 'r' AND pg_table_is_visible(oid)";
+
 /// Checks the server's engine and version, and that the database is not one of Temporal Server.
 pub(super) async fn check(name: &str, db: &Database) -> Result<(), StoreError> {
     let version = db.server_version().await?;
@@ -39,16 +43,8 @@ pub(super) async fn check(name: &str, db: &Database) -> Result<(), StoreError> {
             return Err(unreliable(name, "has tables that Citus distributes"));
         }
     }
-    // Meridian can share a database with other programs, so their tables matter only until it has
-    // its own.
-    if !has_table(&mut conn, migrate::OWN_TABLE).await? {
-        for table in migrate::TEMPORAL_TABLES {
-            if has_table(&mut conn, table).await? {
-                return Err(migrate::temporal_database(name));
-            }
-        }
-    }
-    Ok(())
+    let tables = sqlx::query_scalar(VISIBLE_TABLES).fetch_all(&mut conn);
+    migrate::refuse_temporal(name, &tables.await.map_err(fail)?)
 }
 
 /// Returns the database's encoding unless it can store all text. SQL_ASCII stores any bytes.

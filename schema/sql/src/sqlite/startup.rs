@@ -29,11 +29,7 @@ pub(super) async fn refuse_temporal_file(file: &Path) -> Result<(), StoreError> 
     }
     // The later checks report a file that cannot be read.
     let tables = read_table_names(file).await.unwrap_or_default();
-    let has = |table: &str| tables.iter().any(|name| name == table);
-    if !has(migrate::OWN_TABLE) && migrate::TEMPORAL_TABLES.into_iter().any(has) {
-        return Err(migrate::temporal_database(&file.display().to_string()));
-    }
-    Ok(())
+    migrate::refuse_temporal(&file.display().to_string(), &tables)
 }
 
 async fn read_table_names(file: &Path) -> sqlx::Result<Vec<String>> {

@@ -107,6 +107,24 @@ async fn a_postgres_database_of_temporal_is_named_and_left_unchanged() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_keeps_to_the_existing_schema_whatever_the_search_path_has() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    // One table of that name does not make it a database of Temporal.
+    server
+        .run("template1", "CREATE TABLE current_executions (id INT)")
+        .await;
+    let options = earlier_schema(&server, "paths").await;
+    // The default search path begins with the schema that is named after the user.
+    server.run("paths", "CREATE SCHEMA meridian").await;
+    let upgraded = schema_upgrade(&options).await.expect("upgrade");
+    assert_eq!(upgraded[0].version, upgraded[0].latest);
+    let strays = "SELECT count(*) FROM pg_class WHERE relnamespace = 'meridian'::regnamespace";
+    assert_eq!(server.value::<i64>("paths", strays).await, 0);
+}
+
 #[tokio::test]
 async fn a_sqlite_file_of_temporal_is_named_and_left_unchanged() {
     for tables in TEMPORAL_SCHEMAS {

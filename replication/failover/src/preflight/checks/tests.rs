@@ -210,6 +210,11 @@ fn streams_that_are_down_in_both_directions_are_a_loss_in_strict_mode_too() {
         ["streams", "reverse-streams"]
     );
     assert_eq!(strict.verdict(), Verdict::GoWithLoss);
+    // A strict move is still refused.
+    assert_eq!(
+        verdict::strict_failures(&evidence, &strict.checks),
+        ["reverse-streams"]
+    );
 }
 
 fn judge(evidence: &Evidence) -> (Verdict, ReadinessState) {
