@@ -15,6 +15,8 @@ rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$ci/../Cargo.toml")
 home=$(mktemp -d)
 trap 'rm -rf "$home"' EXIT
 export HOME=$home TMPDIR=$home
+# The run that has started this test has set it.
+unset MERIDIAN_PACKAGES
 mkdir -p "$home/repo/.ci/stages"
 cd "$home/repo"
 cp "$ci"/{run,*.sh} .ci/

@@ -60,7 +60,10 @@ def callback_keys(sample: Sample) -> None:
 
 
 def fenced_namespace(sample: Sample) -> None:
-    """Writes a takeover without loss, and an activity whose worker the new active cluster has recorded."""
+    """Writes a takeover without loss, and the pending check of an activity's lost worker.
+
+    The check is due after an hour, which is the longest timeout. The test passes from then on.
+    """
     west, east = sample.west, sample.east
     register(west, FENCED, "east")
     wait_until_active(east, FENCED, "east")
@@ -74,15 +77,14 @@ def fenced_namespace(sample: Sample) -> None:
     wait_until("the synchronous guarantee", is_guaranteed)
     workflow = Workflow(sample, "fenced", FENCED)
     workflow.cluster = east
-    token = workflow.start().schedule_activity().token("Activity")
+    workflow.start().schedule_activity().take("Activity")
     asyncio.run(east.stop())
     west.command(f"namespace failover --namespace {FENCED} --to west")
     east.start_and_connect()
     wait_until_active(east, FENCED, "west")
     wait_until_replicated(workflow)
     sample.expect_unchanged(west, "GetWorkflowExecutionHistory", workflow.selector, "history")
-    sample.later("RespondActivityTaskCompleted", token)
-    workflow.later_complete(event("ACTIVITY_TASK_COMPLETED"))
+    workflow.later_finish_activity(attempt=2)
 
 
 def backup_and_restore(sample: Sample) -> None:

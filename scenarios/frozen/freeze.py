@@ -255,7 +255,8 @@ def main() -> None:
         for name, content in files.items():
             (target / name).parent.mkdir(parents=True, exist_ok=True)
             (target / name).write_bytes(content)
-    print(f"the timers of the new samples are due in {DUE_SECONDS} seconds", file=sys.stderr)
+    due = "an hour" if arguments.format >= 6 else f"{DUE_SECONDS} seconds"
+    print(f"the timers of the new samples are due in {due}; test them after that", file=sys.stderr)
 
 
 if __name__ == "__main__":
