@@ -4,9 +4,13 @@ use namespaces_keys::{
     AUTOMATIC_FAILOVER_KEY, DURABILITY_KEY, DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPair,
     SyncPhase,
 };
-use proto_ids::{ClusterName, FailoverVersion};
+use proto_ids::{
+    ClusterName,
+    mutant::{self, Mutant},
+    timeouts::WithoutStandby,
+};
 
-use crate::namespace::Namespace;
+use crate::{namespace::Namespace, registry::Registry};
 
 /// The state of a synchronous namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,10 +44,13 @@ impl Namespace {
         sync.standby.filter(|_| SyncPhase::Enforced <= sync.phase)
     }
 
-    /// Whether a write of `version` that this cluster does not have was never acknowledged. After a
-    /// rollback of its database, this cluster can no longer tell.
-    pub fn is_fenced(&self, version: FailoverVersion) -> bool {
-        self.fenced_version == Some(version) && !self.is_held_since_restore()
+    /// What ends the wait for its standby, if that is down.
+    pub fn without_standby(&self) -> WithoutStandby {
+        match self.automatic_policy() {
+            _ if mutant::is(Mutant::ConfirmationEndsEarly) => WithoutStandby::Waits,
+            Some(policy) if !policy.observes && !policy.waits => WithoutStandby::Continues,
+            _ => WithoutStandby::Waits,
+        }
     }
 
     /// Returns the epoch for which the witness's register was or is being armed.
@@ -71,6 +78,32 @@ impl Namespace {
     fn stored_phase(&self) -> Option<SyncPhase> {
         let record = PhaseRecord::read(&self.data)?;
         (self.rewind_version <= record.version()).then_some(record.phase())
+    }
+}
+
+impl Registry {
+    /// Returns once the namespace no longer waits for its standby, under the same failover version.
+    pub async fn until_alone(&self, namespace: &Namespace) {
+        let is_alone = |now: &Namespace| {
+            now.failover_version == namespace.failover_version
+                && now.confirming_standby() != namespace.confirming_standby()
+        };
+        self.until(namespace, is_alone).await;
+    }
+
+    /// Returns once the namespace has another failover version.
+    pub async fn until_moved(&self, namespace: &Namespace) {
+        let has_moved = |now: &Namespace| now.failover_version != namespace.failover_version;
+        self.until(namespace, has_moved).await;
+    }
+
+    async fn until(&self, namespace: &Namespace, is_met: impl Fn(&Namespace) -> bool) {
+        let mut changes = self.watch();
+        while !self.by_id(&namespace.id).is_some_and(|now| is_met(&now)) {
+            if changes.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
     }
 }
 

@@ -18,11 +18,13 @@ mod deployment_records;
 mod deployment_store;
 mod durability;
 mod error;
+mod fences;
 pub mod limits;
 mod manager;
 mod message;
 mod namespace;
 mod pause;
+mod receipts;
 mod reconnect_timeout;
 mod reconnected_workers;
 mod record;
@@ -40,6 +42,7 @@ pub use copy::{COPY_PROGRESS_COLLECTION, CopyPurpose, CopySource, CopyStage, Nam
 pub use deployment_records::DeploymentRecords;
 pub use durability::Synchronous;
 pub use error::Refusal;
+pub use fences::Fences;
 pub use manager::{ChangeNote, Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
@@ -49,6 +52,7 @@ pub use namespaces_keys::{
     REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
 };
 pub use pause::Pause;
+pub use receipts::Receipts;
 pub use reconnect_timeout::{ReconnectTimeout, ReconnectWindow};
 pub use reconnected_workers::{ReconnectedWorkers, WorkerState};
 pub use record::RecordError;

@@ -11,8 +11,10 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use cluster_audit::{AuditLog, Begun};
 use cluster_runtime::Env;
+use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::temporal::api::{
     rules::v1::WorkflowRule, workflowservice::v1::UpdateTaskQueueConfigRequest,
@@ -41,6 +43,7 @@ mod durability;
 mod endpoints;
 mod master;
 mod merging;
+mod once;
 mod rows;
 mod turns;
 mod update;
@@ -109,7 +112,7 @@ enum Request<'a> {
     CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
     DeleteRule(&'a NamespaceName, &'a str),
     Endpoint(&'a str, &'a EndpointChange),
-    Deployments(&'a NamespaceId, &'a deployments::Edit<'a>),
+    Deployments(&'a NamespaceId, &'a deployments::Edit<'a>, &'a Mutex<Bytes>),
     SettleEndpoint,
     CallbackKey(&'a NamespaceId),
     Merge(Option<&'a ClusterName>, &'a NamespaceTaskAttributes),
@@ -317,7 +320,11 @@ impl Manager {
                 now,
                 notification_version: version,
             };
+            if let Some(changed) = self.find_receipt().await? {
+                return Ok(Changed::Unchanged(changed));
+            }
             let mut write = self.decide(request, stamp).await?;
+            self.add_receipt(&mut write, request.response(), stamp);
             self.check_size(&write).await?;
             self.stamp_settings(request, &mut write).await?;
             let mut changes = None;
@@ -403,7 +410,7 @@ impl Manager {
                 let endpoints = self.endpoints().await?;
                 endpoints.change(id, wanted, stamp).map(Write::Update)
             }
-            Request::Deployments(id, edit) => self.decide_deployments(id, edit, stamp).await,
+            Request::Deployments(id, edit, _) => self.decide_deployments(id, edit, stamp).await,
             Request::SettleEndpoint => self.decide_settling(stamp).await,
             Request::CallbackKey(id) => self.decide_callback_key(id, stamp).await,
             Request::Wiped(id) => {
@@ -424,6 +431,16 @@ impl Manager {
         if let Err(error) = self.0.registry.refresh().await {
             // The periodic look will see it.
             tracing::warn!(%error, "cannot refresh the namespace registry after a write");
+        }
+    }
+}
+
+impl Request<'_> {
+    /// The response of its last decision, unless the response follows from the namespace.
+    fn response(&self) -> Bytes {
+        match self {
+            Self::Deployments(.., response) => response.lock().clone(),
+            _ => Bytes::new(),
         }
     }
 }

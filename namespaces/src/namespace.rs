@@ -18,7 +18,7 @@ use proto_messages::{
 };
 
 use crate::{
-    CallbackKeys, DeploymentRecords, NamespaceCopy, Pause, SuspectVersions,
+    CallbackKeys, DeploymentRecords, Fences, NamespaceCopy, Pause, Receipts, SuspectVersions,
     rules::{ReplicatedDeletion, ShadowedEndpoints},
 };
 
@@ -67,10 +67,10 @@ pub struct Namespace {
     /// The highest failover version that was reached without a handover; 0 for none. Workers may have
     /// cached lost events of the runs that began under a lower version. The higher value wins a merge.
     pub rewind_version: FailoverVersion,
-    /// The failover version that this cluster took over from while it had every acknowledged write.
-    /// No caller has seen a write of that version that arrives later. The next failover clears it.
-    /// Not replicated.
-    pub fenced_version: Option<FailoverVersion>,
+    /// The failover versions that ended with a takeover without loss.
+    pub fences: Fences,
+    /// The latest calls of gateways that have changed this record.
+    pub receipts: Receipts,
     /// The last failovers, oldest first.
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.

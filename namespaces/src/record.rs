@@ -89,10 +89,13 @@ struct Row {
     rewind_version: i64,
     #[prost(btree_map = "string, message", tag = "32")]
     deployment_records: BTreeMap<String, RecordId>,
-    #[prost(int64, optional, tag = "33")]
-    fenced_version: Option<i64>,
+    /// Not packed, because 0.6.0 reads and writes a single version.
+    #[prost(int64, repeated, packed = "false", tag = "33")]
+    fenced_versions: Vec<i64>,
     #[prost(message, optional, tag = "34")]
     copy: Option<CopyRow>,
+    #[prost(message, repeated, tag = "35")]
+    receipts: Vec<proto_messages::meridian::record::v1::NamespaceReceipt>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -185,7 +188,8 @@ impl Namespace {
             held_by_rollback: pause.held_by_rollback,
             suspect_versions: self.suspect_versions.to_wire(),
             rewind_version: self.rewind_version.get(),
-            fenced_version: self.fenced_version.map(FailoverVersion::get),
+            fenced_versions: self.fences.to_wire(),
+            receipts: self.receipts.to_wire(),
             copy: self.copy.as_ref().map(CopyRow::from),
             deployment_records: self.deployment_records.to_row(),
             task_queues: Some(task_queue::to_message(self, deployments))
@@ -246,7 +250,8 @@ impl Namespace {
             .into(),
             suspect_versions: row.suspect_versions.into_iter().collect(),
             rewind_version: FailoverVersion::new(row.rewind_version),
-            fenced_version: row.fenced_version.map(FailoverVersion::new),
+            fences: row.fenced_versions.into_iter().collect(),
+            receipts: row.receipts.into(),
             copy: row.copy.map(NamespaceCopy::from),
             worker_versioning: std::mem::take(&mut task_queues.versioning),
             deployments: std::mem::take(&mut task_queues.deployments).into(),
@@ -324,7 +329,8 @@ mod tests {
             },
             suspect_versions: [("west".to_owned(), 101)].into_iter().collect(),
             rewind_version: FailoverVersion::new(102),
-            fenced_version: Some(FailoverVersion::new(101)),
+            fences: [1, 101].into_iter().collect(),
+            receipts: vec![Default::default()].into(),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),

@@ -17,17 +17,18 @@ use tracing::Instrument;
 
 mod absorb;
 mod activity;
+mod activity_state;
 mod admission;
 mod again;
 mod backfill;
 mod base;
 mod check;
-mod claim;
 mod context;
 mod deleted;
 mod deletion;
 mod deposed;
 mod error;
+mod fence;
 mod finished_actions;
 mod forgotten;
 mod ledger;
@@ -166,6 +167,9 @@ impl Applier {
         }
         if let Some(erased) = erased {
             Box::pin(self.record_erased(&at, key, erased)).await?;
+        }
+        if let Some(why) = self.refuse_unconfirmed(&at, &incoming).await? {
+            return Ok(skipped(why));
         }
         if self.was_too_late(&at, key, claim.highest).await? {
             match &incoming.kind {
@@ -311,6 +315,7 @@ impl Applier {
                         .last()
                         .map(|last| last.version)
                         .unwrap_or_default();
+                    fence::check_unchanged(txn, at)?;
                     match deleted::tombstone(txn, at, &work.key).await? {
                         Some(deleted_under) if version <= deleted_under => return Ok(None),
                         tombstone => progress.revives_run |= tombstone.is_some(),
@@ -324,11 +329,6 @@ impl Applier {
                     } else {
                         progress.creates_run = true;
                         progress.has_discarded |= ledger::may_have_discarded(at, work).await?;
-                    }
-                    // A claim would cut short the history that this task is still fetching.
-                    if !progress.creates_run && claim::claim_run(txn, work).await? {
-                        // The next round forks the branch, which it reads from the store.
-                        return Ok(Some(absorb::Absorbed::default()));
                     }
                     let late = ledger::LateBatches::find(txn, work, &here).await?;
                     let before = ledger::Placement::read(txn, &work.key.run_id).await?;

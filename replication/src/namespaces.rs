@@ -477,6 +477,8 @@ fn attributes(id: &NamespaceId, mut answer: GetNamespaceResponse) -> NamespaceTa
         setting_stamps: answer.setting_stamps,
         suspect_versions: answer.suspect_versions,
         rewind_version: answer.rewind_version,
+        fenced_versions: answer.fenced_versions,
+        receipts: answer.receipts,
         deleted_at: None,
     }
 }

@@ -5,6 +5,7 @@
 mod acknowledged;
 mod backups;
 mod checker;
+mod effects;
 mod equal;
 mod failed_calls;
 mod families;
@@ -40,6 +41,7 @@ use serde::Serialize;
 pub(crate) use acknowledged::{Holdings, RULE as ACKNOWLEDGED_RULE, lost, runs_of_lost};
 pub(crate) use backups::{Restore, RestoreTime, restores_match};
 pub use checker::Checker;
+pub(crate) use effects::{EFFECTS_PREFIX, IMPATIENT};
 pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
 pub(crate) use failed_calls::few_failed_calls;
 pub(crate) use families::successor;
@@ -203,6 +205,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
         open::nothing_stuck(case),
         shape::judge(case),
     ];
+    judgements.extend(effects::judge(case));
     judgements.extend(heartbeats::judge(case));
     judgements.extend(operations::judge(case));
     judgements.extend(queries::judge(case));

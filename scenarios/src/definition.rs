@@ -69,10 +69,10 @@ pub struct Limits {
     pub rto: Option<Span>,
     /// Maximum time without a successful write while clients keep trying.
     pub write_pause: Option<Span>,
-    /// Whether every start and signal must succeed on its first attempt.
+    /// Whether every start and signal, and every patient call of `workload.effects`, must succeed on its first attempt.
     #[serde(default)]
     pub no_failed_calls: bool,
-    /// Maximum latency of a signal in another namespace; see `workload.neighbours`.
+    /// Maximum latency of a signal or Nexus operation in another namespace; see `workload.neighbours`.
     pub neighbours_pause: Option<Span>,
     /// Maximum delay of a timer after its due time, including outages.
     pub timer_lateness: Option<Span>,
@@ -210,6 +210,9 @@ pub struct Workload {
     /// Whether some activities of `running` have a worker that dies at each change of active cluster, and
     /// is replaced. They continue only if the namespace has a worker reconnect timeout.
     pub regional_worker: bool,
+    /// Whether an application calls through a gateway without retries, and counts the effects of its
+    /// calls. It suits drills that lose no write. Simulation only.
+    pub effects: bool,
     /// Number of schedules per client. Each starts a workflow every second, and half of them are
     /// paused repeatedly.
     pub schedules: u32,
@@ -219,6 +222,8 @@ pub struct Workload {
     pub all_rpcs: bool,
     /// Number of other namespaces. Their workflows receive 40 signals per second in total.
     pub neighbours: u32,
+    /// Whether those namespaces call Nexus operations in the drill's namespace instead. Needs `nexusoperation.enableStandalone`.
+    pub neighbours_call: bool,
     /// Every Nth order uses the same workflow ID in every cluster. 0 means none.
     pub shared_order_every: u32,
     /// How those shared orders are started, in rotation. Empty means `plain`.
@@ -254,10 +259,12 @@ impl Default for Workload {
             mix: Vec::new(),
             heartbeats: false,
             running: false,
+            effects: false,
             regional_worker: false,
             schedules: 0,
             all_rpcs: false,
             neighbours: 0,
+            neighbours_call: false,
             shared_order_every: 0,
             shared_starts: Vec::new(),
             clients: Vec::new(),

@@ -103,6 +103,37 @@ pub enum Op {
         /// The value that it writes, if a checker reads that back.
         setting: Option<Setting>,
     },
+    /// A call of the application behind a gateway, or what that application has seen.
+    Effect {
+        /// Which.
+        effect: Effect,
+    },
+}
+
+/// A record of the application behind a gateway. A call's name is unique.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Effect {
+    /// It made a call, once.
+    Called {
+        /// The call's name.
+        call: String,
+    },
+    /// Its worker charged the payment that a call has sent.
+    Charged {
+        /// The call's name.
+        call: String,
+    },
+    /// A call failed, and a cluster that had taken over did not have its workflow.
+    Absent {
+        /// The call's name.
+        call: String,
+    },
+    /// It read the result of a run.
+    Returned {
+        /// The result.
+        result: String,
+    },
 }
 
 /// A value that a request writes.
@@ -200,6 +231,7 @@ impl Op {
             Self::Terminate { .. } => "terminate",
             Self::Reset { .. } => "reset",
             Self::Delete => "delete",
+            Self::Effect { .. } => "effect",
             Self::Query { .. } => "query",
             Self::Schedule { .. } => "change of schedule",
             Self::AcceptUpdate { .. } => "acceptance of update",
@@ -277,6 +309,7 @@ impl Call {
             Op::Activity { activity_id } => format!(" {activity_id}"),
             Op::Heartbeat { number, .. } => format!(" {number}"),
             Op::Attempt { found, .. } => format!(" with heartbeat {found}"),
+            Op::Effect { effect } => format!(" ({effect:?})"),
             Op::Request { rpc, .. } => format!(" {}", rpc.rsplit('.').next().unwrap_or(rpc)),
         };
         format!(

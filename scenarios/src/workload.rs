@@ -3,6 +3,7 @@
 
 mod api;
 mod clients;
+mod effects;
 mod heartbeats;
 mod interventions;
 mod mix;
@@ -37,7 +38,7 @@ pub(crate) use probe::Markers;
 pub(crate) use shared::{start_as, start_request};
 pub(crate) use workers::Workers;
 
-use neighbours::Neighbours;
+use neighbours::{Neighbours, calls};
 
 use crate::{
     definition::{Drill, Kind},
@@ -145,7 +146,12 @@ impl Workload {
         let workers = Workers::start(drill, world, &sides, oracle)?;
         let traffic = Arc::new(Traffic::new(drill, sides.clone(), oracle.clone()));
         traffic.open_carts().await?;
-        let loops = traffic.clone().run();
+        let mut loops = traffic.clone().run();
+        if drill.workload.effects {
+            let stop = traffic.stop.clone();
+            let application = effects::Application::start(world, oracle.clone(), stop).await?;
+            loops.spawn(application.run());
+        }
         let stop_probes = CancellationToken::new();
         let pace = match world.machine.simulation() {
             Some(_) => probe::Pace::LOOSE,
@@ -156,7 +162,17 @@ impl Workload {
         if drill.workload.neighbours > 0 {
             let (count, longest) = (drill.workload.neighbours, neighbours.clone());
             let moved = Neighbours::move_in(count, &sides[0], &sides, longest).await?;
-            probes.spawn(moved.live(stop_probes.clone()));
+            if drill.workload.neighbours_call {
+                add_endpoint(
+                    sides[0].client.connections(),
+                    calls::ENDPOINT,
+                    calls::ENDPOINT,
+                )
+                .await?;
+                probes.spawn(moved.call(sides.clone(), stop_probes.clone()));
+            } else {
+                probes.spawn(moved.live(stop_probes.clone()));
+            }
         }
         for side in &sides {
             let watch =

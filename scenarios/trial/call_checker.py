@@ -7,6 +7,7 @@ from typing import Any
 
 # The writes that a response must show. An update can run before a signal of the same workflow task.
 VISIBLE_WRITES = {"update": ["update"], "query": ["signal", "update"], "result": ["signal", "update"]}
+LAST_EVENTS = ["workflowExecutionCompletedEventAttributes", "workflowExecutionContinuedAsNewEventAttributes"]
 
 
 @dataclass
@@ -19,6 +20,8 @@ class StockCall:
     ended: float | None = None
     value: Any = None
     error: str | None = None
+    # The name of the gRPC status, if the method "rpc" has failed.
+    code: str | None = None
 
 
 def check_call(call: StockCall, record: list[StockCall]) -> Iterator[str]:
@@ -40,3 +43,12 @@ def check_call(call: StockCall, record: list[StockCall]) -> Iterator[str]:
                 yield f"{method} {write.argument} was acknowledged, but is missing from the {call.method}"
         for argument in applied:
             yield f"{method} {argument} was applied, but never sent"
+
+
+def check_history(events: list[dict[str, Any]]) -> Iterator[str]:
+    """Yields the violations of the events that a client has read by following a run to its end."""
+    ids = [int(event["eventId"]) for event in events]
+    if ids != list(range(1, len(ids) + 1)):
+        yield f"the history's reader received the events {ids}"
+    if not events or not any(key in events[-1] for key in LAST_EVENTS):
+        yield "the history's reader ended before the run did"

@@ -27,6 +27,7 @@ from scenarios.trial.deployment import (
     is_healthy,
     require_environment,
 )
+from scenarios.trial.every_rpc import SETTINGS, Tours
 from scenarios.trial.gateways import Gateway, start_gateways
 from scenarios.trial.stock_clients import TASK_QUEUE, StockClient
 from scenarios.trial.stock_load import StockLoad
@@ -38,6 +39,8 @@ SHARDS = 4
 WORKER_CACHE_SIZE = 100
 # A balancer reacts to a switchover only after its next checks.
 REACTION_SECONDS = 1
+# The load continues until after the active cluster has stopped waiting for its standby.
+CONTINUES_ALONE_SECONDS = 8
 
 
 class Rounds:
@@ -67,7 +70,7 @@ class Rounds:
             await asyncio.sleep(REACTION_SECONDS)
 
         await self.load.run_through(move, list(moves))
-        self.report(f"{title}, {len(moves)} moved")
+        await self.report(f"{title}, {len(moves)} moved")
 
     async def fail_over(self, title: str, kind: type[Automatic], number: int) -> None:
         """Fails each cluster in turn, unless it has no active namespace, and then brings it back."""
@@ -91,17 +94,33 @@ class Rounds:
             takeover_seconds = time.monotonic() - injected
 
         # The busy workflows finish before the repair, so they cannot depend on the failed cluster.
-        await self.load.run_through(fail, moved)
+        await self.load.run_through(fail, moved, has_master=False)
         await fault.repair()
         await self._wait_until_armed()
-        self.report(f"{title} of {failed.name}, {len(moved)} moved in {takeover_seconds:.1f} s")
+        await self.report(f"{title} of {failed.name}, {len(moved)} moved in {takeover_seconds:.1f} s")
+
+    async def lose_standby(self, title: str, kind: type[Automatic]) -> None:
+        """Fails the cluster that a failover has left without an active namespace, and then brings it back."""
+        self.deployment.active, self.deployment.standby = self.deployment.clusters
+        if await self._list_active(self.deployment.active):
+            self.deployment.active, self.deployment.standby = self.deployment.clusters[::-1]
+        fault = kind(self.deployment)
+
+        async def fail() -> None:
+            await fault.inject()
+            await asyncio.sleep(CONTINUES_ALONE_SECONDS)
+
+        await self.load.run_through(fail, self.load.namespaces, has_master=False)
+        await fault.repair()
+        await self._wait_until_armed()
+        await self.report(f"{title} of {fault.failed.name}")
 
     async def restart(self, gateway: Gateway) -> None:
         await self.load.run_through(gateway.restart, self.load.namespaces)
-        self.report(f"restart of {gateway.name}")
+        await self.report(f"restart of {gateway.name}")
 
-    def report(self, title: str) -> None:
-        tally = self.load.take_tally()
+    async def report(self, title: str) -> None:
+        tally = await self.load.take_tally()
         self.calls += tally.calls
         self.violations += len(tally.violations)
         verdict = "FAILED" if tally.violations else "passed"
@@ -143,6 +162,8 @@ async def run_rounds(arguments: argparse.Namespace, binary: Path, folder: Path) 
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
     async with AsyncExitStack() as stack:
         deployment = Deployment(stack, binary, folder, arguments.port, SHARDS)
+        for cluster in deployment.clusters:
+            cluster.set_settings(SETTINGS)
         await deployment.start()
         namespaces = await create_namespaces(deployment, arguments)
         gateways = []
@@ -157,7 +178,8 @@ async def run_rounds(arguments: argparse.Namespace, binary: Path, folder: Path) 
             variables = {"NAMESPACE": name}
             deployment.processes.spawn(f"worker-{name}", [*worker, deployment.address, "certs", "gates", TASK_QUEUE, str(WORKER_CACHE_SIZE)], variables)
         clients = [await StockClient.start(deployment, sdk, program) for sdk, program in programs.items()]
-        load = StockLoad(clients, namespaces, stack.enter_context((folder / "calls.jsonl").open("w")))
+        tours = Tours() if gateways else None
+        load = StockLoad(clients, namespaces, stack.enter_context((folder / "calls.jsonl").open("w")), tours)
         rounds = Rounds(deployment, load)
         async with load.running():
             # A failover leaves every namespace in one cluster, and the switchover spreads them again.
@@ -166,10 +188,14 @@ async def run_rounds(arguments: argparse.Namespace, binary: Path, folder: Path) 
                 if n < arguments.failovers:
                     fault = arguments.fault[n % len(arguments.fault)]
                     await rounds.fail_over(f"failover {n + 1}/{arguments.failovers}, {fault}", FAULTS[fault], n)
+                    if n < arguments.standby_losses:
+                        await rounds.lose_standby(f"loss of the standby {n + 1}/{arguments.standby_losses}, {fault}", FAULTS[fault])
             # Both restart in turn, because a client is connected to only one of them.
             for gateway in gateways:
                 await rounds.restart(gateway)
-        rounds.report("the remaining workflows")
+        await rounds.report("the remaining workflows")
+        if tours is not None:
+            print(f"{len(tours.succeeded)} RPCs succeeded; {tours.lost_tasks} tours lost a task; never called: {', '.join(tours.list_uncalled()) or 'none'}")
         return rounds
 
 
@@ -178,6 +204,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--via", choices=["haproxy", "gateway", "west"], default="haproxy", help="what clients and workers connect to (default: haproxy)")
     parser.add_argument("--switchovers", type=int, default=3, metavar="N", help="the number of switchovers (default: 3)")
     parser.add_argument("--failovers", type=int, default=0, metavar="N", help="add an automatic failover after the first N switchovers; needs etcd")
+    parser.add_argument("--standby-losses", type=int, default=0, metavar="N", help="also fail the standby after the first N failovers")
     parser.add_argument("--fault", choices=FAULTS, nargs="+", default=list(FAULTS), help="the causes of the failovers, in turn (default: all)")
     parser.add_argument("--namespaces", type=int, metavar="N", help="the number of namespaces (default: 10, or 1 with HAProxy)")
     parser.add_argument("--sdk", choices=CLIENT_BUILDERS, nargs="+", default=list(CLIENT_BUILDERS), help="the clients' SDKs (default: all)")
@@ -190,6 +217,8 @@ def parse_arguments() -> argparse.Namespace:
         parser.error("--namespaces must be positive, and HAProxy follows only one namespace")
     if not 0 <= arguments.failovers <= arguments.switchovers:
         parser.error("--failovers must be from 0 to the number of switchovers")
+    if not 0 <= arguments.standby_losses <= arguments.failovers:
+        parser.error("--standby-losses must be from 0 to the number of failovers")
     if arguments.switchovers == 0 and arguments.via != "gateway":
         parser.error("--switchovers 0 leaves only the restarts of gateways, and needs --via gateway")
     if arguments.failovers and arguments.via == "west":

@@ -4,7 +4,7 @@ import asyncio
 import json
 import shutil
 import sys
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
@@ -65,9 +65,13 @@ class TrialCluster(Cluster):
         self.link_port = port + LINK_OFFSET
         self.peer_address = f"127.0.0.1:{self.link_port}"
         self.witness_link = Link(witness_port)
-        self.write_settings({"system.witnessAddress": f"127.0.0.1:{self.link_port + 1}"})
+        self.set_settings({})
         self.serve_metrics()
         self._require_mutual_tls(folder / "certs")
+
+    def set_settings(self, settings: Mapping[str, object]) -> None:
+        """Replaces the dynamic configuration, except for the witness's address."""
+        self.write_settings({"system.witnessAddress": f"127.0.0.1:{self.link_port + 1}", **settings})
 
     def _require_mutual_tls(self, certificates: Path) -> None:
         ca = [str(certificates / "ca.pem")]

@@ -2,9 +2,14 @@
 
 A process reads lines of the form `NUMBER NAMESPACE METHOD WORKFLOW_ID ARGUMENT`, and makes these calls
 concurrently. For each call it prints a JSON object with `number`, and with `error` or any `value`.
+
+The method `rpc` calls the SDK's gRPC stub, which does not even retry. The RPC's name takes the place of the
+workflow id, and the argument is the request's JSON form in base64. An error also has the status `code`.
+It has the deadlines of the SDKs: 70 s for a long poll, and otherwise 10 s.
 """
 
 import asyncio
+import base64
 import itertools
 import json
 import os
@@ -16,6 +21,7 @@ from scenarios.trial.deployment import Deployment
 
 TASK_QUEUE = "accounts"
 HANG_SECONDS = 100
+RESPONSE_BYTES_MAX = 16 << 20
 
 
 class StockClient:
@@ -30,7 +36,7 @@ class StockClient:
         line = [*program, deployment.address, "certs", TASK_QUEUE]
         pipe = asyncio.subprocess.PIPE
         with (deployment.folder / f"client-{sdk}.log").open("ab") as log:
-            process = await asyncio.create_subprocess_exec(*line, cwd=deployment.folder, env={"PATH": os.environ["PATH"]}, stdin=pipe, stdout=pipe, stderr=log)
+            process = await asyncio.create_subprocess_exec(*line, cwd=deployment.folder, env={"PATH": os.environ["PATH"]}, stdin=pipe, stdout=pipe, stderr=log, limit=RESPONSE_BYTES_MAX)
         client = cls(sdk, process)
         deployment.stack.push_async_callback(client._stop)
         return client
@@ -56,6 +62,13 @@ class StockClient:
         call.ended = time.time()
         call.value = response.get("value")
         call.error = response.get("error")
+        call.code = response.get("code")
+
+    async def send_rpc(self, namespace: str, rpc: str, request: dict[str, Any]) -> StockCall:
+        """Makes the call once. The client adds the namespace to a request that has that field."""
+        call = StockCall("rpc", base64.b64encode(json.dumps(request).encode()).decode(), time.time())
+        await self.send(namespace, rpc, call)
+        return call
 
     async def _stop(self) -> None:
         if self.process.returncode is None:

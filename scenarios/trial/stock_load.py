@@ -12,10 +12,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import asdict, dataclass, field
 from functools import partial
-from typing import TextIO
+from typing import Any, TextIO
 
 from scenarios.harness.wait import until
-from scenarios.trial.call_checker import StockCall, check_call
+from scenarios.trial.call_checker import StockCall, check_call, check_history
+from scenarios.trial.every_rpc import Tours
 from scenarios.trial.stock_clients import StockClient
 
 METHODS = ["signal", "update", "query"]
@@ -29,6 +30,8 @@ BUSY_OPERATIONS = ["charge:first", "renew:"]
 # The Python SDK retries a call only in its first 10 s, and the server ends a long poll after 20 s.
 OLD_WAIT_SECONDS_MIN = 10.5
 OLD_WAIT_SECONDS_MAX = 18
+TOURS_PER_CLIENT = 2
+HISTORY_PAGE_SIZE = 5
 
 
 @dataclass
@@ -53,7 +56,10 @@ class Tally:
 
 
 class StockLoad:
-    def __init__(self, clients: list[StockClient], namespaces: list[str], record: TextIO) -> None:
+    def __init__(self, clients: list[StockClient], namespaces: list[str], record: TextIO, tours: Tours | None) -> None:
+        """With `tours`, the clients also follow histories and call every mutating RPC. Only a gateway
+        carries those calls through a fault."""
+        self.tours = tours
         self.clients = clients
         self.namespaces = namespaces
         self.record = record
@@ -76,7 +82,7 @@ class StockLoad:
             for reader in readers:
                 reader.cancel()
 
-    async def run_through(self, fault: Callable[[], Awaitable[None]], namespaces: list[str]) -> None:
+    async def run_through(self, fault: Callable[[], Awaitable[None]], namespaces: list[str], has_master: bool = True) -> None:
         """Runs `fault` while every client has an old wait and busy workflows in `namespaces`."""
         has_ended = asyncio.Event()
         first = len(self.workflows)
@@ -94,12 +100,21 @@ class StockLoad:
                 if await start:
                     tasks.create_task(self._finish(workflow, partial(self._call_busily, workflow, has_ended)))
             await until("every client still has an old wait", is_ready)
+            if self.tours is not None:
+                for n, client in enumerate(self.clients * TOURS_PER_CLIENT):
+                    send = partial(self._call_rpc, client)
+                    tasks.create_task(self.tours.run_until(has_ended, send, namespaces[(first + n) % len(namespaces)], has_master))
             # Without this pause, the fault would always precede the first call.
             await asyncio.sleep(0.3)
             await fault()
             has_ended.set()
 
-    def take_tally(self) -> Tally:
+    async def take_tally(self) -> Tally:
+        """Also counts the effects of the finished tours, so repair the fault first."""
+        if self.tours is not None:
+            await self.tours.check_effects()
+            self.tally.violations += self.tours.violations
+            self.tours.violations = []
         tally = self.tally
         self.tally = Tally()
         return tally
@@ -129,11 +144,26 @@ class StockLoad:
 
     async def _finish(self, workflow: Workflow, make_calls: Callable[[], Awaitable[None]]) -> None:
         async with asyncio.TaskGroup() as tasks:
-            result = tasks.create_task(self._call(workflow, "result"))
+            waits: list[asyncio.Task[Any]] = [tasks.create_task(self._call(workflow, "result"))]
+            if self.tours is not None:
+                waits.append(tasks.create_task(self._follow_history(workflow)))
             await make_calls()
             if (await self._call(workflow, "signal", "close:")).error is not None:
                 # The round has failed already, and the result may never come.
-                result.cancel()
+                for wait in waits:
+                    wait.cancel()
+
+    async def _follow_history(self, workflow: Workflow) -> None:
+        """Reads the events of the workflow's current run as they come, until it closes."""
+        request = {"execution": {"workflowId": workflow.id}, "waitNewEvent": True, "maximumPageSize": HISTORY_PAGE_SIZE}
+        events: list[dict[str, Any]] = []
+        while (call := await self._call_rpc(workflow.client, workflow.namespace, "GetWorkflowExecutionHistory", request)).error is None:
+            events += call.value.get("history", {}).get("events", [])
+            if "nextPageToken" not in call.value:
+                break
+            request["nextPageToken"] = call.value["nextPageToken"]
+        violations = check_history(events) if call.error is None else [f"the history's reader failed: {call.error}"]
+        self.tally.violations += [f"{workflow.namespace}/{workflow.id}: {violation}" for violation in violations]
 
     async def _call_slowly(self, workflow: Workflow, pause_seconds: float) -> None:
         for method in METHODS:
@@ -157,4 +187,11 @@ class StockLoad:
         self.tally.violations += [f"{workflow.namespace}/{workflow.id}: {violation}" for violation in check_call(call, workflow.calls)]
         if method != "result":
             self.tally.longest_call_seconds = max(self.tally.longest_call_seconds, time.time() - call.sent)
+        return call
+
+    async def _call_rpc(self, client: StockClient, namespace: str, rpc: str, request: dict[str, Any]) -> StockCall:
+        call = await client.send_rpc(namespace, rpc, request)
+        outcome = {"sent": call.sent, "ended": call.ended, "error": call.error}
+        print(json.dumps({"namespace": namespace, "sdk": client.sdk, "rpc": rpc, "request": request, **outcome}), file=self.record, flush=True)
+        self.tally.calls += 1
         return call

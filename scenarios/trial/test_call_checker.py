@@ -2,7 +2,8 @@
 
 import unittest
 
-from scenarios.trial.call_checker import StockCall, check_call
+from scenarios.trial.call_checker import StockCall, check_call, check_history
+from scenarios.trial.every_rpc import count_effects
 
 RECORD = [StockCall("signal", "a", 0, 1), StockCall("signal", "failed", 1, 2, error="timeout"), StockCall("update", "u", 2, 3)]
 
@@ -26,3 +27,13 @@ class CallCheckerTest(unittest.TestCase):
 
     def test_a_write_needs_a_call(self):
         self.assertEqual(check(["a", "b"], ["u"]), ["signal b was applied, but never sent"])
+
+    def test_a_reader_receives_each_event_once_until_the_end(self):
+        first, last = {"eventId": "1"}, {"eventId": "2", "workflowExecutionCompletedEventAttributes": {}}
+        self.assertEqual(list(check_history([first, last])), [])
+        self.assertEqual(list(check_history([first, first, last])), ["the history's reader received the events [1, 1, 2]"])
+        self.assertEqual(list(check_history([first])), ["the history's reader ended before the run did"])
+
+    def test_a_second_effect_is_a_violation(self):
+        response = {"events": [{"signaled": {}}, {"signaled": {}}, {"terminated": {}}]}
+        self.assertEqual(list(count_effects(response, {"signaled": 1, "terminated": 1})), ["signaled appears 2 times instead of 1"])

@@ -58,9 +58,10 @@ const INTRODUCTION: &str = "DescribeCluster";
 
 /// What the replication service answers to other clusters; the rest is for operators.
 const EXTENSION: &str = "meridian.replication.v1.ReplicationExtensionService";
-const EXTENSION_BETWEEN_CLUSTERS: [&str; 7] = [
+const EXTENSION_BETWEEN_CLUSTERS: [&str; 8] = [
     "CompareNamespaces",
     "CompareRuns",
+    "DiscardUnconfirmed",
     "GetVerification",
     "GetHistoryDigests",
     "GetNamespaceView",

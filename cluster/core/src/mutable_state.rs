@@ -160,6 +160,8 @@ pub struct ExecutionInfo {
     pub remote_buffer: Vec<proto_messages::temporal::api::history::v1::HistoryEvent>,
     /// The failover version under which a client asked to delete the run; zero for none.
     pub deletion_version: FailoverVersion,
+    /// The latest calls of gateways, oldest first.
+    pub receipts: Vec<proto_messages::meridian::record::v1::RunReceipt>,
     /// Worker Versioning state that is derived from events; `None` for an unversioned run.
     pub versioning: Option<Box<RunVersioning>>,
     /// Worker Versioning state of the workflow task. Like the sticky queue, it is not replicated.

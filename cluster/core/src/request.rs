@@ -1,11 +1,9 @@
 //! Requests to an existing run. Each is a type of the component that answers it.
 
-mod claim;
 mod fire;
 mod handle;
 mod reapply;
 
-pub use claim::ClaimRun;
 pub use fire::Fire;
 pub(crate) use reapply::reapply_event;
 pub use reapply::{Reapply, is_reappliable};

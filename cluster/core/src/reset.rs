@@ -136,7 +136,16 @@ impl MutableState {
                 decision.ms.execution_info.0.reset_run_id = run_id.clone();
                 decision.change();
             }
-            (!decision.is_idle()).then(|| decision.finish())
+            let mut transition = (!decision.is_idle()).then(|| decision.finish())?;
+            // Lists show the number of transitions, and no close follows this one.
+            if !ms.is_running() {
+                transition.tasks.push(crate::Task {
+                    version: ms.last_version(),
+                    fire_at: None,
+                    kind: crate::TaskKind::Visibility,
+                });
+            }
+            Some(transition)
         })
     }
 }

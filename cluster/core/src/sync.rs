@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proto_ids::{FailoverVersion, RunId, Timestamp};
 
 use crate::{
-    BufferedEvents, MutableState,
+    BufferedEvents, MutableState, RemoteReceipts,
     component::{callback::SettledCallbacks, nexus::OperationAttempts, start::BaseRun},
     transition::Delta,
 };
@@ -33,6 +33,8 @@ pub struct NonHistoryState {
     pub buffered: Option<BufferedEvents>,
     /// The failover version under which a client asked to delete the run. The higher version wins.
     pub deletion_version: FailoverVersion,
+    /// The calls of gateways that have changed it.
+    pub receipts: RemoteReceipts,
 }
 
 impl MutableState {
@@ -80,6 +82,8 @@ impl MutableState {
         if let Some(buffered) = non_history.buffered {
             changed |= self.take_buffered_events(buffered);
         }
+        // After the buffered events, which may be their effect.
+        changed |= self.take_receipts(non_history.receipts);
         let before = self.execution_info.reapplied.len();
         self.execution_info
             .0
@@ -106,6 +110,7 @@ impl MutableState {
         info.state_transition_count = info.state_transition_count.max(count);
         let operations = other.operation_attempts();
         let buffered = other.buffered_events();
+        let last_version = other.last_version();
         self.carry_transitions(other.transitions);
         self.start.0.previous_run_id = other.start.0.previous_run_id;
         self.sync_non_history(NonHistoryState {
@@ -118,6 +123,10 @@ impl MutableState {
             repair_time: other.execution_info.0.repair_time,
             deletion_version: other.execution_info.0.deletion_version,
             buffered,
+            receipts: RemoteReceipts {
+                receipts: other.execution_info.0.receipts,
+                last_version,
+            },
             ..NonHistoryState::default()
         });
     }

@@ -71,7 +71,7 @@ impl MutableState {
     /// Records a client's request to delete this closed run, and returns the tasks to store with it.
     pub fn request_deletion(&mut self, ctx: &DecisionContext<'_>) -> Vec<Task> {
         let mut tasks = vec![Task {
-            version: self.last_version(),
+            version: ctx.version,
             fire_at: None,
             kind: TaskKind::DeleteExecution,
         }];

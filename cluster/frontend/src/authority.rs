@@ -29,7 +29,8 @@ impl Host {
     {
         let extensions = request.extensions();
         let note = extensions.get::<ChangeNote>();
-        let attempt = |authority| change(self.manager.for_client(authority, note.cloned()));
+        let manager = self.manager_for(request.metadata());
+        let attempt = |authority| change(manager.for_client(authority, note.cloned()));
         let result = match extensions.get::<Caller>() {
             _ if extensions.get::<CallsAsCluster>().is_some() => attempt(Authority::Peer).await,
             None if self.is_authorized => {

@@ -37,7 +37,7 @@ use call::{IncomingCall, left};
 use rpc::{ErasedAnswer, ErasedCall, TypedCall, priority_of};
 
 pub(crate) use call::Call;
-pub(crate) use rpc::{Serve, ServeHere};
+pub(crate) use rpc::{ChangeHere, Serve, ServeHere};
 
 impl Host {
     /// Serves a call on a namespace, here or elsewhere. The request is taken apart before there is a future, which would

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use cluster_archive::Archives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
+use cluster_rpc::gateway;
 use cluster_rpc::{HistoryClient, MatchingClient, ReplicationClient};
 use cluster_runtime::{Overload, Random, Settings, clock::SharedClock};
 use namespaces::{Clusters, Manager, Outbox, ReconnectedWorkers, Registry};
 use proto_ids::Release;
 use schema_store::visibility::VisibilityStore;
+use tonic::metadata::MetadataMap;
 
 use crate::{
     failover_hooks::FailoverHooks, health::Readiness, limits::Limits, metrics::FrontendMetrics,
@@ -63,13 +65,30 @@ pub(crate) struct Host {
 #[derive(Clone, Debug)]
 pub(crate) struct Ids(pub(crate) Random);
 
+/// Returns the id for a request that has none; see [`Ids::for_call`].
+pub(crate) type NewId<'a> = &'a dyn Fn() -> String;
+
 impl Ids {
     pub(crate) fn make(&self) -> String {
         self.0.uuid().to_string()
     }
+
+    /// Returns an id that a request is missing. All attempts of a gateway's call get the same one.
+    pub(crate) fn for_call(&self, headers: &MetadataMap) -> String {
+        match gateway::attempt_in(headers).and_then(gateway::call_id_of) {
+            Some(call_id) => uuid::Uuid::from_u128(call_id).to_string(),
+            None => self.make(),
+        }
+    }
 }
 
 impl Host {
+    /// The manager for a client's call, which applies the call once if a gateway repeats it.
+    pub(crate) fn manager_for(&self, headers: &MetadataMap) -> Manager {
+        let call_id = gateway::attempt_in(headers).map(|attempt| attempt.call_id_low);
+        self.manager.for_call(call_id.filter(|id| *id != 0))
+    }
+
     /// The limits of a namespace, by name.
     pub(crate) fn limits<'a>(&'a self, namespace: &'a str) -> Limits<'a> {
         Limits::new(&self.settings, namespace)

@@ -9,7 +9,7 @@ use prometheus::IntCounter;
 use proto_messages::temporal::api::errordetails::v1::{
     NamespaceNotActiveFailure, NamespaceNotFoundFailure,
 };
-use tonic::{Code, ConnectError, Status, body::Body, transport::channel::ResponseFuture};
+use tonic::{Code, Status, body::Body, transport::channel::ResponseFuture};
 use tower::{Service, ServiceExt};
 
 /// The connections to one frontend.
@@ -21,7 +21,7 @@ pub(crate) struct Upstream {
 
 /// An attempt without a response for the client. The status has the code UNAVAILABLE.
 pub(crate) enum Failure {
-    /// The call has not left the gateway, so any call may be sent again.
+    /// The call has not reached a place where it could have an effect, so any call may be sent again.
     NotSent(Status),
     /// The call may have had its effect, or may still have it.
     Unknown(Status),
@@ -79,8 +79,7 @@ impl Upstream {
             self.address,
             status::root_cause(error)
         ));
-        let mut causes = std::iter::successors(Some(error), |&error| error.source());
-        if causes.any(|cause| cause.is::<ConnectError>()) {
+        if status::is_connect_failure(error) {
             Failure::NotSent(status)
         } else {
             Failure::Unknown(status)
@@ -99,6 +98,7 @@ pub(crate) fn rejects_namespace(response: &Response<Body>) -> bool {
 /// Fails if another attempt could have a better result.
 fn check_final(status: Status) -> Result<(), Failure> {
     match status.code() {
+        Code::Unavailable if status::is_not_sent(&status) => Err(Failure::NotSent(status)),
         // A synchronous write that its standby has not confirmed is stored all the same.
         Code::Unavailable => Err(Failure::Unknown(status)),
         Code::FailedPrecondition

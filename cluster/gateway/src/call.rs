@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway, guard::is_guarded};
-use cluster_runtime::SharedClock;
+use cluster_runtime::Env;
 use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
 use proto_messages::meridian::history::v1::GatewayAttempt;
@@ -26,6 +26,7 @@ pub(crate) struct Call {
     pub subject: Subject,
     pub kind: Kind,
     pub deadline: Option<Instant>,
+    received: Instant,
     /// The next attempt, for a write that clusters recognize by an id.
     attempt: Option<GatewayAttempt>,
     uri: Uri,
@@ -38,7 +39,7 @@ impl Call {
     pub(crate) async fn read(
         request: Request<Body>,
         gateway: &HeaderValue,
-        clock: &SharedClock,
+        env: &Env,
     ) -> Result<Self, Status> {
         let (mut head, body) = request.into_parts();
         let deadline = deadline::timeout_in(&head.headers).map(|timeout| Instant::now() + timeout);
@@ -51,10 +52,8 @@ impl Call {
             subject: method.subject(&message),
             kind: method.kind(&message),
             deadline,
-            attempt: method.is_deduplicated().then(|| GatewayAttempt {
-                received_time: clock.now_nanos(),
-                ..GatewayAttempt::default()
-            }),
+            received: Instant::now(),
+            attempt: method.is_deduplicated().then(|| first_attempt(env)),
             uri: head.uri,
             headers: head.headers,
             body,
@@ -84,7 +83,7 @@ impl Call {
         // In a compressed request, this can be much longer than the body.
         let subject = match &self.subject {
             Subject::Name(text) | Subject::Id(text) => text.len(),
-            Subject::AnyCluster => 0,
+            Subject::Endpoints | Subject::AnyCluster => 0,
         };
         OVERHEAD_BYTES + headers.sum::<usize>() + subject + self.body.len()
     }
@@ -103,7 +102,8 @@ impl Call {
             );
         }
         if let Some(attempt) = self.attempt {
-            gateway::mark_attempt(attempt, &mut headers);
+            let age = i64::try_from(self.received.elapsed().as_nanos()).unwrap_or(i64::MAX);
+            gateway::mark_attempt(GatewayAttempt { age, ..attempt }, &mut headers);
         }
         if self.kind == Kind::TaskPoll && target.is_active {
             // In a switchover, the cluster then ends the poll without losing a task. If it forwarded
@@ -116,6 +116,16 @@ impl Call {
         *request.uri_mut() = self.uri.clone();
         *request.headers_mut() = headers;
         request
+    }
+}
+
+fn first_attempt(env: &Env) -> GatewayAttempt {
+    let (call_id_high, call_id_low) = env.random.uuid().as_u64_pair();
+    GatewayAttempt {
+        received_time: env.clock.now_nanos(),
+        call_id_high,
+        call_id_low,
+        ..GatewayAttempt::default()
     }
 }
 

@@ -24,6 +24,8 @@ type FieldPath = Vec<u32>;
 pub(crate) enum Kind {
     /// A write that a cluster could apply twice. It fails.
     AtMostOnce,
+    /// A write that is sent again if its clusters recognize call ids, and otherwise fails.
+    WithCallId,
     /// It is sent again.
     Repeatable,
     /// A wait for new events. It is sent again, because an empty response would end the history.
@@ -44,17 +46,19 @@ pub(crate) enum Kind {
 /// An RPC that the gateway serves.
 pub(crate) struct Method {
     kind: Kind,
-    /// A request that is missing one of these is [`Kind::AtMostOnce`].
+    /// A request that is missing one of these is [`Kind::WithCallId`].
     ids: Vec<FieldPath>,
     namespace: Option<FieldPath>,
     task_token: Option<FieldPath>,
     wait_new_event: Option<FieldPath>,
+    /// The subject of a request that names no namespace.
+    otherwise: Subject,
 }
 
 impl Kind {
     /// Whether it waits for an event or a worker, and could therefore prolong a drain.
     pub(crate) fn is_long(self) -> bool {
-        !matches!(self, Self::AtMostOnce | Self::Repeatable)
+        !matches!(self, Self::AtMostOnce | Self::WithCallId | Self::Repeatable)
     }
 
     /// Whether an empty response makes the SDK call again.
@@ -70,17 +74,18 @@ impl Method {
 
     fn new(row: &Rpc, request: &MessageDescriptor) -> Self {
         let kind = match row.repeat {
-            Repeat::Never => Kind::AtMostOnce,
+            Repeat::Never(_) => Kind::AtMostOnce,
+            Repeat::WithCallId => Kind::WithCallId,
             _ if row.long_poll == LongPoll::Task => Kind::TaskPoll,
             _ if row.name == "UpdateWorkflowExecution" => Kind::Update,
             _ if row.name == "ExecuteMultiOperation" => Kind::UpdateWithStart,
             _ if row.name == "QueryWorkflow" => Kind::Query,
             _ if row.name == "PollWorkflowExecutionUpdate" => Kind::UpdatePoll,
-            Repeat::Always | Repeat::WithIds(_) => Kind::Repeatable,
+            Repeat::Always | Repeat::Harmless(_) | Repeat::WithIds(_) => Kind::Repeatable,
         };
         let ids = match row.repeat {
             Repeat::WithIds(names) => names,
-            Repeat::Never | Repeat::Always => &[],
+            Repeat::Never(_) | Repeat::Always | Repeat::Harmless(_) | Repeat::WithCallId => &[],
         };
         let ids = ids.iter().map(|name| {
             field_path(request, name).expect("the table of RPCs names fields of the request")
@@ -94,18 +99,22 @@ impl Method {
                 .flatten(),
             task_token: field_path(request, "task_token"),
             wait_new_event: field_path(request, "wait_new_event"),
+            otherwise: match row.name.contains("NexusEndpoint") {
+                true => Subject::Endpoints,
+                false => Subject::AnyCluster,
+            },
         }
     }
 
     /// Whether it is a write that clusters recognize by an id.
     pub(crate) fn is_deduplicated(&self) -> bool {
-        !self.ids.is_empty()
+        self.kind == Kind::WithCallId || !self.ids.is_empty()
     }
 
     pub(crate) fn kind(&self, message: &[u8]) -> Kind {
         let has = |path: &FieldPath| wire::field(message, path).is_some();
         if !self.ids.iter().all(has) {
-            Kind::AtMostOnce
+            Kind::WithCallId
         } else if self.wait_new_event.as_ref().is_some_and(has) {
             Kind::HistoryPoll
         } else {
@@ -120,7 +129,7 @@ impl Method {
             return Subject::Name(text(name));
         }
         let id = read(&self.task_token).and_then(|token| wire::field(token, &[TOKEN_NAMESPACE_ID]));
-        id.map_or(Subject::AnyCluster, |id| Subject::Id(text(id)))
+        id.map_or_else(|| self.otherwise.clone(), |id| Subject::Id(text(id)))
     }
 }
 
@@ -133,6 +142,7 @@ fn all() -> BTreeMap<String, Method> {
         namespace: None,
         task_token: None,
         wait_new_event: None,
+        otherwise: Subject::AnyCluster,
     };
     let mut methods = BTreeMap::from([(HEALTH_CHECK.to_owned(), health)]);
     for service in proto_rpcs::SERVICES {
@@ -184,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_with_start_is_repeated_only_with_both_ids() {
+    fn an_update_with_start_needs_a_call_id_unless_it_has_both_ids() {
         let kind = |request_id: &str, update_id: &str| {
             let start = StartWorkflowExecutionRequest {
                 request_id: request_id.into(),
@@ -212,8 +222,8 @@ mod tests {
             method("ExecuteMultiOperation").kind(&request.encode_to_vec())
         };
         assert_eq!(kind("start", "update"), Kind::UpdateWithStart);
-        assert_eq!(kind("", "update"), Kind::AtMostOnce);
-        assert_eq!(kind("start", ""), Kind::AtMostOnce);
+        assert_eq!(kind("", "update"), Kind::WithCallId);
+        assert_eq!(kind("start", ""), Kind::WithCallId);
     }
 
     #[test]

@@ -51,7 +51,7 @@ impl Options {
             http: None,
             http_headers: Vec::new(),
             metrics: None,
-            hold_max: Duration::from_secs(60),
+            hold_max: proto_ids::timeouts::GATEWAY_HOLD,
             call_bytes_max: 512 << 20,
         }
     }

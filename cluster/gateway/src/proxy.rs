@@ -6,7 +6,7 @@ use std::{future::pending, time::Duration};
 
 use bytes::Bytes;
 use cluster_rpc::status;
-use cluster_runtime::{CancellationToken, SharedClock, retry::Policy};
+use cluster_runtime::{CancellationToken, Env, retry::Policy};
 use http::{HeaderMap, HeaderValue, Request, Response, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -53,7 +53,7 @@ pub(crate) struct Proxy {
     pub routes: watch::Sender<Routes>,
     /// One permit for each byte.
     pub memory: Semaphore,
-    pub clock: SharedClock,
+    pub env: Env,
     pub hold_max: Duration,
     pub stopping: CancellationToken,
     pub metrics: GatewayMetrics,
@@ -72,10 +72,17 @@ impl Proxy {
     ) -> Result<Response<Body>, Status> {
         // The request, its reading and the recovery are boxed. A long poll would otherwise keep room
         // for them while it waits.
-        let mut call = Box::pin(Call::read(*{ request }, &self.name, &self.clock)).await?;
+        let mut call = Box::pin(Call::read(*{ request }, &self.name, &self.env)).await?;
         let _memory = self.reserve(&call)?;
         let _open = Counted::new(&self.metrics.open);
-        let target = choose_target(&self.routes.borrow(), &call);
+        let target = {
+            let routes = self.routes.borrow();
+            // Decided before the first attempt, which an older cluster would apply without a receipt.
+            if call.kind == Kind::WithCallId && !routes.recognizes_call_ids(&call.subject) {
+                call.kind = Kind::AtMostOnce;
+            }
+            routes.target(&call.subject)
+        };
         let failed = match target {
             Some(target) => match self.attempt(&call, target).await {
                 Ok(response) => return Ok(response),
@@ -149,7 +156,7 @@ impl Proxy {
         // The cluster returns the update's stage. SDKs poll for the result of an accepted update, and
         // send an admitted one again, which the cluster then expects.
         call.mark_draining();
-        let target = choose_target(&self.routes.borrow(), call);
+        let target = self.routes.borrow().target(&call.subject);
         if call.kind != Kind::Query
             && let Some(target) = target
             && let Ok(response) = self.attempt(call, target).await
@@ -196,7 +203,9 @@ impl Proxy {
                     self.back_off(call, &failed.target, backoff.next_pause())
                         .await;
                 }
-                self.until(|routes| choose_target(routes, call)).await
+                let failed = failed.as_ref().map(|failed| &failed.target);
+                self.until(|routes| routes.next_target(&call.subject, failed))
+                    .await
             };
             let target = tokio::select! {
                 biased;
@@ -296,15 +305,6 @@ impl Proxy {
             )),
         }
     }
-}
-
-/// A write that cannot be repeated does not go through the standby at first. If the active cluster
-/// is dead, the standby would fail it with an unknown outcome, seconds before it could succeed.
-fn choose_target(routes: &Routes, call: &Call) -> Option<Target> {
-    let target = routes.target(&call.subject)?;
-    let must_wait =
-        call.kind == Kind::AtMostOnce && target.is_standby() && routes.has_recent_failure();
-    (!must_wait).then_some(target)
 }
 
 fn response(message: &impl Message) -> Response<Body> {

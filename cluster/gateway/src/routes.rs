@@ -16,6 +16,8 @@ mod tests;
 pub(crate) enum Subject {
     Name(String),
     Id(String),
+    /// Nexus endpoints, which any cluster can change once its peer has confirmed the change.
+    Endpoints,
     /// None, or the request is malformed.
     AnyCluster,
 }
@@ -38,11 +40,7 @@ pub(crate) struct Frontend {
 pub(crate) enum Contact {
     Pending,
     Up,
-    Down {
-        cause: String,
-        /// Whether an automatic failover may still follow.
-        is_recent: bool,
-    },
+    Down { cause: String },
 }
 
 /// A cluster's routes, indexed.
@@ -77,6 +75,9 @@ impl Routes {
 
     /// Returns `None` if the call has to wait.
     pub(crate) fn target(&self, subject: &Subject) -> Option<Target> {
+        if *subject == Subject::Endpoints {
+            return self.for_endpoints(None);
+        }
         let Some(route) = self.route(subject) else {
             // A cluster that has never responded may have the namespace. Another one would return
             // NOT_FOUND, which stops a worker for good.
@@ -107,8 +108,44 @@ impl Routes {
         (best.is_active || !responds).then_some(best)
     }
 
+    /// Like [`Self::target`], for a call whose last attempt has failed at `failed`.
+    pub(crate) fn next_target(&self, subject: &Subject, failed: Option<&Target>) -> Option<Target> {
+        match subject {
+            Subject::Endpoints => self.for_endpoints(failed),
+            _ => self.target(subject),
+        }
+    }
+
+    /// Prefers the first cluster, unless it may be cut off from its peer: it has missed a failover,
+    /// or has just failed the call.
+    fn for_endpoints(&self, failed: Option<&Target>) -> Option<Target> {
+        let failed = failed.and_then(|failed| self.frontends[failed.frontend].report.as_ref());
+        let (frontend, _) = self.responding().min_by_key(|(_, report)| {
+            let has_failed = failed.is_some_and(|failed| failed.cluster == report.cluster);
+            (self.has_missed_failover(report), has_failed)
+        })?;
+        Some(Target {
+            frontend,
+            is_active: false,
+            failover_version: None,
+        })
+    }
+
+    fn has_missed_failover(&self, report: &Report) -> bool {
+        let others = self.frontends.iter().filter_map(|one| one.report.as_ref());
+        others.flat_map(|other| other.by_id.values()).any(|route| {
+            let own = report.by_id.get(&route.id);
+            own.is_some_and(|own| own.failover_version < route.failover_version)
+        })
+    }
+
     /// Whether the namespace has failed over since `target` was chosen.
     pub(crate) fn has_moved(&self, subject: &Subject, target: &Target) -> bool {
+        if *subject == Subject::Endpoints {
+            let report = self.frontends[target.frontend].report.as_ref();
+            return report.is_some_and(|report| self.has_missed_failover(report))
+                && self.for_endpoints(None).as_ref() != Some(target);
+        }
         let versions = self.route(subject).zip(target.failover_version);
         versions.is_some_and(|(route, version)| route.failover_version != version)
     }
@@ -125,18 +162,17 @@ impl Routes {
         self.frontends[target.frontend].contact == Contact::Up
     }
 
-    pub(crate) fn has_recent_failure(&self) -> bool {
-        self.frontends.iter().any(|one| {
-            matches!(
-                one.contact,
-                Contact::Down {
-                    is_recent: true,
-                    ..
-                }
-            )
-        })
+    /// Whether every cluster that can get the call recognizes its repeat by the call's id.
+    pub(crate) fn recognizes_call_ids(&self, subject: &Subject) -> bool {
+        if let Some(route) = self.route(subject) {
+            return route.recognizes_call_ids;
+        }
+        let reports = self.frontends.iter().filter_map(|one| one.report.as_ref());
+        let mut routes = reports.flat_map(|report| report.by_id.values()).peekable();
+        routes.peek().is_some() && routes.all(|route| route.recognizes_call_ids)
     }
 
+    /// Whether each frontend has responded or failed.
     pub(crate) fn has_tried_all(&self) -> bool {
         self.frontends
             .iter()
@@ -210,7 +246,7 @@ impl Report {
         let route = match subject {
             Subject::Name(name) => self.by_name.get(name),
             Subject::Id(id) => self.by_id.get(id),
-            Subject::AnyCluster => None,
+            Subject::Endpoints | Subject::AnyCluster => None,
         };
         route.map(Arc::as_ref)
     }

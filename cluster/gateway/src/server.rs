@@ -168,7 +168,7 @@ fn connect(
         upstreams,
         routes,
         memory: Semaphore::new(options.call_bytes_max),
-        clock: env.clock.clone(),
+        env: env.clone(),
         hold_max: options.hold_max,
         stopping: tasks.stopping(),
         metrics,

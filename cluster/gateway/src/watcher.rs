@@ -20,8 +20,6 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(8);
 /// The least time between two polls. Frontends behind one address can disagree for a moment.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Longer than an automatic failover takes.
-const RECENT_FOR: Duration = Duration::from_secs(7);
 
 #[derive(Clone)]
 pub(crate) struct Watcher {
@@ -36,13 +34,11 @@ pub(crate) struct Watcher {
 impl Watcher {
     pub(crate) async fn run(self) {
         let mut known_digest = None;
-        let mut down_since = None;
         loop {
             let began = Instant::now();
             match self.poll(known_digest).await {
                 Ok(response) => {
                     known_digest = Some(response.digest);
-                    down_since = None;
                     self.publish(Contact::Up, response.routes.map(Report::from));
                     sleep_until(began + POLL_INTERVAL).await;
                 }
@@ -56,8 +52,6 @@ impl Watcher {
                     self.publish(
                         Contact::Down {
                             cause: explain(&error),
-                            is_recent: down_since.get_or_insert_with(Instant::now).elapsed()
-                                < RECENT_FOR,
                         },
                         None,
                     );
@@ -89,9 +83,7 @@ impl Watcher {
             let has_changed = match (&frontend.contact, &contact) {
                 (Contact::Up, Contact::Up) => false,
                 // A notification wakes every open call, so a new cause alone sends none.
-                (Contact::Down { is_recent: was, .. }, Contact::Down { is_recent, .. }) => {
-                    was != is_recent
-                }
+                (Contact::Down { .. }, Contact::Down { .. }) => false,
                 (_, Contact::Down { cause, .. }) => {
                     tracing::warn!(address, cause, "the gateway cannot use a cluster; retrying");
                     true

@@ -92,6 +92,7 @@ pub fn status(error: HistoryError, key: &RunKey) -> Status {
         }
         HistoryError::Shard(ShardError::Corrupt(text)) => Status::data_loss(text),
         HistoryError::Shard(ShardError::Rejected(text)) => statuses::invalid_argument(text),
+        HistoryError::Shard(ShardError::Stalled(text)) => statuses::not_sent(text),
         HistoryError::Shard(error) => statuses::unavailable(error.to_string()),
         HistoryError::Busy(text) => statuses::busy_workflow(text),
         HistoryError::Overloaded(text) => statuses::resource_exhausted(

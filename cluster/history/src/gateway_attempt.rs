@@ -18,6 +18,9 @@ const PROMPT: Duration = Duration::from_secs(2);
 pub fn duplicates_since(attempt: Option<GatewayAttempt>, now: Timestamp) -> Option<Timestamp> {
     let attempt = attempt?;
     let received = Timestamp::from_nanos(attempt.received_time.max(0)).min(now);
+    // The gateway's clock may be ahead. It can therefore only widen the search.
+    let age = Duration::from_nanos(attempt.age.try_into().unwrap_or(0));
+    let received = received.min(now.minus(age));
     (attempt.is_repeat || PROMPT < now.since(received)).then_some(received)
 }
 

@@ -20,6 +20,7 @@ mod expected_updates;
 mod gateway_attempt;
 mod message_waiters;
 mod metrics;
+mod once;
 mod poll;
 mod query_registry;
 mod queue;

@@ -162,7 +162,7 @@ impl TaskView {
                 end_event_id: until.get(),
                 branch_token: token::branch(&branch),
                 last_event_version: last_version,
-                persisted_only: false,
+                ..HistoryToken::default()
             });
         } else {
             history.extend(transient);

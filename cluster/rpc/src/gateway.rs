@@ -30,6 +30,10 @@ const CHAIN: HeaderName = HeaderName::from_static("meridian-client-certificates"
 const RECEIVED: &str = "meridian-gateway-received";
 /// Present in every attempt but the first.
 const REPEAT: &str = "meridian-gateway-repeat";
+/// The id that all attempts of that write share, in hexadecimal digits.
+const CALL_ID: &str = "meridian-gateway-call-id";
+/// The nanoseconds since the gateway received it. Only a repeat has this header.
+const AGE: &str = "meridian-gateway-age";
 /// Present in the last attempt of a gateway that is stopping.
 const DRAINING: &str = "meridian-gateway-draining";
 const CLIENTS_MAX: usize = 1_024;
@@ -75,22 +79,38 @@ pub fn mark(gateway: &HeaderValue, headers: &mut HeaderMap, extensions: &Extensi
 /// Describes one attempt of a write that clusters deduplicate by its id.
 pub fn mark_attempt(attempt: GatewayAttempt, headers: &mut HeaderMap) {
     headers.insert(RECEIVED, attempt.received_time.into());
+    let call_id = format!("{:032x}", call_id_of(attempt).unwrap_or_default());
+    headers.insert(CALL_ID, call_id.try_into().expect("hexadecimal digits"));
     if attempt.is_draining {
         headers.insert(DRAINING, HeaderValue::from_static("true"));
     }
     if attempt.is_repeat {
         headers.insert(REPEAT, HeaderValue::from_static("true"));
+        headers.insert(AGE, attempt.age.into());
     }
 }
 
 /// Reads what [`mark_attempt`] has set. Any caller may set it, because it only deduplicates the
 /// caller's own request.
 pub fn attempt_in(headers: &MetadataMap) -> Option<GatewayAttempt> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let received_time = text(RECEIVED)?.parse().ok()?;
+    let call_id = text(CALL_ID).and_then(|digits| u128::from_str_radix(digits, 16).ok());
+    let call_id = call_id.unwrap_or_default();
     Some(GatewayAttempt {
-        received_time: headers.get(RECEIVED)?.to_str().ok()?.parse().ok()?,
+        received_time,
+        call_id_high: (call_id >> 64) as u64,
+        call_id_low: call_id as u64,
+        age: text(AGE).and_then(|age| age.parse().ok()).unwrap_or(0),
         is_repeat: headers.contains_key(REPEAT),
         is_draining: headers.contains_key(DRAINING),
     })
+}
+
+/// Returns the id of the attempt's call, unless its gateway is older than 0.7.0.
+pub fn call_id_of(attempt: GatewayAttempt) -> Option<u128> {
+    let id = u128::from(attempt.call_id_high) << 64 | u128::from(attempt.call_id_low);
+    (id != 0).then_some(id)
 }
 
 /// Whether a text can be a gateway's name.

@@ -311,6 +311,8 @@ by_shard! {
         |c, r| c.of_shard(r.shard_id);
     apply repair_shard_run(RepairRunRequest) -> RepairRunResponse,
         |c, r| c.of_workflow(&r.namespace_id, r.execution.as_ref());
+    apply discard_shard_unconfirmed(DiscardUnconfirmedRequest) -> DiscardUnconfirmedResponse,
+        |c, r| c.of_workflow(&r.namespace_id, r.execution.as_ref());
     apply flush_buffered_events(FlushBufferedEventsRequest) -> FlushBufferedEventsResponse,
         |c, r| c.of_shard(r.shard_id);
     apply export_runs(ExportRunsRequest) -> ExportRunsResponse,

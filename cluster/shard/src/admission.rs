@@ -62,7 +62,7 @@ impl Shard {
                 current: host.deps.clusters.current_name(),
                 active: namespace.active_cluster.clone(),
             }),
-            WriteRight::AwaitingStandby => Err(self.confirmation_gate().overdue(&namespace).into()),
+            WriteRight::AwaitingStandby => Err(self.confirmation_gate().stalled(&namespace).into()),
             WriteRight::Filling
             | WriteRight::PausedAfterRollback
             | WriteRight::AwaitingPeers

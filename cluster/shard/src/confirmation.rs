@@ -12,6 +12,7 @@ use namespaces::Namespace;
 use proto_ids::{
     ClusterName, NamespaceId, ShardId, TaskId, WorkflowId,
     mutant::{self, Mutant},
+    timeouts::{CONFIRMATION_OVERDUE, CONFIRMATION_STALLS, WithoutStandby},
 };
 use tokio::{
     sync::oneshot,
@@ -23,13 +24,6 @@ use crate::{
     host::Host,
     queues::{Queues, Waiter},
 };
-
-/// How long a caller waits. The namespace is then stalled on the shard, and later callers fail
-/// immediately, before they write.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A longer wait is reported to the probe, so that automatic failover can release the caller in time.
-const OVERDUE_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a deposed cluster refuses reads. Its frontends may not have learned of the failover yet,
 /// and it may have writes that the new active cluster does not have.
@@ -76,7 +70,10 @@ impl ConfirmationGate<'_> {
             let now = self.host.deps.registry.synchronous_by_id(namespace_id);
             let began = began.filter(|began| began.confirming_standby().is_some());
             if let Some(namespace) = began.or(now.as_deref()) {
-                Box::pin(self.await_workflow(namespace, workflow_id)).await?;
+                // A write that fails here takes effect all the same, so it waits for as long as the
+                // cluster may need to continue alone. A read is simply repeated.
+                let patience = began.map_or(WithoutStandby::Waits, Namespace::without_standby);
+                Box::pin(self.await_workflow(namespace, workflow_id, patience)).await?;
             }
         }
         Ok(value.0)
@@ -104,7 +101,9 @@ impl ConfirmationGate<'_> {
         let waiters = self.queues.waiters.lock();
         let overdue = (waiters.iter()).filter(|waiter| {
             !waiter.release.is_closed()
-                && waiter.since.is_some_and(|at| OVERDUE_AFTER <= at.elapsed())
+                && waiter
+                    .since
+                    .is_some_and(|at| CONFIRMATION_OVERDUE <= at.elapsed())
         });
         ids.extend(overdue.map(|waiter| waiter.awaited.namespace_id.clone()));
         // The probe calls this while the stall lasts, even if a load balancer keeps workers away.
@@ -122,7 +121,11 @@ impl ConfirmationGate<'_> {
         let counts = (self.host.options.shard_count, self.shard_count_of(standby));
         for theirs in self.id.mapped(counts.0, counts.1) {
             let awaited = awaited(namespace, standby, theirs, last);
-            if !self.wait(namespace, awaited, None, |_| true).await? {
+            let deadline = Instant::now() + CONFIRMATION_STALLS;
+            if !self
+                .wait(namespace, awaited, None, deadline, |_| true)
+                .await?
+            {
                 let text = format!(
                     "{standby} has not confirmed the writes of shard {}",
                     self.id
@@ -137,6 +140,7 @@ impl ConfirmationGate<'_> {
         &self,
         namespace: &Namespace,
         workflow_id: &WorkflowId,
+        patience: WithoutStandby,
     ) -> Result<(), ShardError> {
         if !namespace.is_active_in(&self.host.deps.clusters.current_name()) {
             return match self.host.now() < namespace.deposed_at.plus(DEPOSED_SILENCE) {
@@ -159,40 +163,52 @@ impl ConfirmationGate<'_> {
             }
             awaited
         };
-        if self.is_stalled(namespace) {
+        if patience == WithoutStandby::Waits && self.is_stalled(namespace) {
             return Err(self.overdue(namespace));
         }
         let began = Instant::now();
         let is_needed = |now: &Namespace| now.confirming_standby() == Some(standby);
         let load = self.host.deps.overload.standby_wait(standby.as_str());
-        let is_released = self
-            .wait(namespace, awaited.clone(), Some(began), is_needed)
-            .await?;
+        let wait = |limit| {
+            self.wait(
+                namespace,
+                awaited.clone(),
+                Some(began),
+                began + limit,
+                is_needed,
+            )
+        };
+        let mut is_released = wait(CONFIRMATION_STALLS).await?;
+        if !is_released {
+            self.queues
+                .state
+                .lock()
+                .confirmations
+                .stall(awaited.clone());
+            is_released = wait(patience.confirmation()).await?;
+        }
         drop(load);
         (self.host.meters.confirmation_seconds).observe(began.elapsed().as_secs_f64());
-        if OVERDUE_AFTER <= began.elapsed() {
+        if CONFIRMATION_OVERDUE <= began.elapsed() {
             self.host.note_stall(&namespace.id);
         }
         if !is_released {
-            self.queues.state.lock().confirmations.stall(awaited);
             return Err(self.overdue(namespace));
         }
         Ok(())
     }
 
-    /// Returns false after the timeout. Returns true without the confirmation if `is_needed` turns
+    /// Returns false at the deadline. Returns true without the confirmation if `is_needed` turns
     /// false under the same failover version.
     async fn wait(
         &self,
         namespace: &Namespace,
         awaited: Awaited,
         since: Option<Instant>,
+        deadline: Instant,
         is_needed: impl Fn(&Namespace) -> bool,
     ) -> Result<bool, ShardError> {
-        let (registry, deadline) = (
-            &self.host.deps.registry,
-            Instant::now() + CONFIRMATION_TIMEOUT,
-        );
+        let registry = &self.host.deps.registry;
         let (release, mut released) = oneshot::channel();
         {
             let state = self.queues.state.lock();
@@ -229,17 +245,27 @@ impl ConfirmationGate<'_> {
     }
 
     /// Counts a call that fails for a missing confirmation, and returns its error.
-    pub(crate) fn overdue(&self, namespace: &Namespace) -> ShardError {
+    fn overdue(&self, namespace: &Namespace) -> ShardError {
+        let outcome = "The request may have taken effect";
+        ShardError::Unconfirmed(self.explain_stall(namespace, outcome))
+    }
+
+    /// The same for a write that is rejected before it is stored.
+    pub(crate) fn stalled(&self, namespace: &Namespace) -> ShardError {
+        ShardError::Stalled(self.explain_stall(namespace, "The request was not applied"))
+    }
+
+    fn explain_stall(&self, namespace: &Namespace, outcome: &str) -> String {
         self.host.meters.unconfirmed_calls.inc();
         self.host.note_stall(&namespace.id);
         let standby = namespace.synchronous().and_then(|sync| sync.standby);
         let (name, standby) = (&namespace.name, standby.map_or("", ClusterName::as_str));
-        ShardError::Unconfirmed(format!(
+        format!(
             "standby cluster {standby} has not confirmed the last writes of the synchronous \
-             namespace {name}. The request may have taken effect; retry it. If {standby} is down, an \
+             namespace {name}. {outcome}; retry it. If {standby} is down, an \
              operator can run `meridian namespace update {} --durability async`",
             shell_option("--namespace", name.as_str())
-        ))
+        )
     }
 
     fn shard_count_of(&self, standby: &ClusterName) -> i32 {

@@ -29,6 +29,9 @@ pub enum ShardError {
     /// durable here: ask again.
     #[error("{0}")]
     Unconfirmed(String),
+    /// The write was not stored, because that standby has not confirmed earlier ones: ask again.
+    #[error("{0}")]
+    Stalled(String),
     /// The store refuses the write for its content: do not repeat.
     #[error("the store rejected the write: {0}")]
     Rejected(String),

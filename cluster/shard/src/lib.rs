@@ -63,6 +63,7 @@ mod shard;
 mod small_batches;
 pub mod stored;
 mod stored_timers;
+mod taken;
 mod task_limits;
 mod tombstones;
 mod transact;

@@ -34,6 +34,7 @@ use crate::{
     notify::Watchers,
     opaque::Opaque,
     queues::Queues,
+    taken::Taken,
     write_stats::WriteStats,
 };
 
@@ -44,6 +45,8 @@ pub(crate) struct TombstonesRead {
     pub(crate) last: i64,
     /// Each run with the failover version of its deletion.
     pub(crate) runs: HashMap<RunId, (RunKey, FailoverVersion)>,
+    /// The requests that the recently deleted runs have taken.
+    pub(crate) recent: Vec<(RunKey, Taken)>,
 }
 
 /// A shard this process owns. Cheap to clone; clones are the same shard. After the shard is lost every

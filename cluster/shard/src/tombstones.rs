@@ -8,8 +8,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::Namespace;
 use prost::Message;
 use proto_ids::{
-    FailoverVersion, NamespaceId, RunId, RunKey, ShardId,
+    FailoverVersion, NamespaceId, RunId, RunKey, ShardId, Timestamp, WorkflowId,
     mutant::{self, Mutant},
+    timeouts::RECEIPT_LIFETIME,
 };
 use schema_store::{StoreError, queue::QueueStore};
 use tokio::sync::MutexGuard;
@@ -17,6 +18,7 @@ use tokio::sync::MutexGuard;
 use crate::{
     error::{ReadError, ShardError, TxnError},
     shard::{Shard, TombstonesRead},
+    taken::Taken,
     txn::{Announcement, Txn},
 };
 
@@ -41,6 +43,9 @@ struct Tombstone {
     /// The namespace's failover version at the time; 0 in those of earlier releases.
     #[prost(int64, tag = "4")]
     version: i64,
+    /// Unset if no call to the run can be repeated.
+    #[prost(message, optional, tag = "5")]
+    taken: Option<Taken>,
 }
 
 impl Tombstone {
@@ -117,9 +122,18 @@ impl Shard {
         let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
         let namespace = namespace.filter(|namespace| namespace.is_global);
         let version = namespace.map(|namespace| namespace.failover_version);
-        match (self.read(key, |_| ()).await, version) {
-            (Ok(()), None) => {}
-            (Ok(()), Some(version)) => self.store_tombstone(key, version).await?,
+        let now = self.0.host.now();
+        let read = self.read(key, |run| {
+            (Taken::by(run, now), run.execution_info.receipts.is_empty())
+        });
+        match (read.await, version) {
+            // A local namespace needs a tombstone only for a deletion through a gateway, which has
+            // left a receipt.
+            (Ok((_, true)), None) => {}
+            (Ok((taken, _)), version) => {
+                self.store_tombstone(key, version.unwrap_or_default(), taken)
+                    .await?;
+            }
             (Err(ReadError::NotFound), None) => return Ok(()),
             (Err(ReadError::NotFound), Some(version)) => {
                 if !self.remember_early_deletion(key, version).await? {
@@ -149,7 +163,7 @@ impl Shard {
         if Some(version) <= self.deleted_under(&key.run_id).await? {
             return Ok(false);
         }
-        self.store_tombstone(key, version).await?;
+        self.store_tombstone(key, version, None).await?;
         Ok(true)
     }
 
@@ -157,12 +171,14 @@ impl Shard {
         &self,
         key: &RunKey,
         version: FailoverVersion,
+        taken: Option<Taken>,
     ) -> Result<(), ShardError> {
         let tombstone = Tombstone {
             namespace_id: key.namespace_id.to_string(),
             workflow_id: key.workflow_id.to_string(),
             run_id: key.run_id.to_string(),
             version: version.get(),
+            taken,
         };
         let queues = &self.0.host.deps.store.queue;
         let name = queue_name(self.id());
@@ -181,6 +197,23 @@ impl Shard {
     ) -> Result<Option<FailoverVersion>, ShardError> {
         let read = self.read_tombstones().await?;
         Ok(read.runs.get(run_id).map(|(_, version)| *version))
+    }
+
+    /// Returns what each run of a workflow id has taken that was deleted since `since`. Reads the store.
+    pub(crate) async fn deleted_since(
+        &self,
+        namespace_id: &NamespaceId,
+        workflow_id: &WorkflowId,
+        since: Timestamp,
+    ) -> Result<Vec<(RunId, Taken)>, ShardError> {
+        let read = self.read_tombstones().await?;
+        let found = read.recent.iter().filter(|(key, taken)| {
+            (&key.namespace_id, &key.workflow_id) == (namespace_id, workflow_id)
+                && since.nanos() <= taken.time
+        });
+        Ok(Vec::from_iter(
+            found.map(|(key, taken)| (key.run_id.clone(), taken.clone())),
+        ))
     }
 
     /// Returns a deleted run that had the same workflow id as `key`, with the version of its deletion.
@@ -209,11 +242,15 @@ impl Shard {
             .await?
         {
             read.last = row.id;
-            if let Ok(found) = Tombstone::decode(row.data) {
+            if let Ok(mut found) = Tombstone::decode(row.data) {
+                let taken = found.taken.take();
                 let (key, version) = found.into_deletion();
+                read.recent.extend(taken.map(|taken| (key.clone(), taken)));
                 read.runs.insert(key.run_id.clone(), (key, version));
             }
         }
+        let oldest = self.0.host.now().minus(RECEIPT_LIFETIME).nanos();
+        read.recent.retain(|(_, taken)| oldest <= taken.time);
         Ok(read)
     }
 

@@ -122,7 +122,7 @@ impl Shard {
     ) -> Result<Updated<T>, UpdateError> {
         let key_of_workflow = key_of(&key.namespace_id, &key.workflow_id);
         let mut txn = Txn::begin::<Ended>(self, key_of_workflow, Mode::Active).await?;
-        let result = decide(&mut txn, &key.run_id, duplicate, f).await;
+        let result = decide(&mut txn, key, duplicate, f).await;
         let ended = match result {
             Ok(decided) => txn.end(decided).await,
             Err(error) => {
@@ -183,14 +183,22 @@ type Decided<T> = Result<Updated<T>, Ended>;
 
 async fn decide<T>(
     txn: &mut Txn,
-    run_id: &RunId,
+    key: &RunKey,
     duplicate: Option<PossibleDuplicate<'_>>,
     f: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>,
 ) -> Result<Decided<T>, ShardError> {
-    let run_id = if !run_id.is_empty() {
-        run_id.clone()
+    // Under the lock, because the request must not reach the successor of a run that is removed now.
+    if let Some(request) = duplicate
+        && Box::pin(txn.shard().deleted_taker(key, request))
+            .await?
+            .is_some()
+    {
+        return Ok(Err(Ended::NotFound));
+    }
+    let run_id = if !key.run_id.is_empty() {
+        key.run_id.clone()
     } else if let Some(request) = duplicate
-        && let Some(taker) = Box::pin(txn.earlier_taker(request)).await?
+        && let Some(taker) = Box::pin(txn.earlier_taker(key, request)).await?
     {
         taker
     } else if let Some(current) = txn.current().await? {

@@ -167,6 +167,7 @@ async fn remove(history: &HistoryClient, namespace: &Namespace, deps: &WorkerDep
             run_id: run.run_id.to_string(),
         }),
         local_copy_only: !is_told,
+        gateway_attempt: None,
     };
     match history.delete_workflow_execution(call).await {
         Ok(_) => {}

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use cluster_deployments::Deployments;
 use parking_lot::Mutex;
+use prost::Message;
 use proto_ids::{ClusterName, FormatLevel, NamespaceId, Timestamp};
 
-use super::{Manager, Request, Write};
+use super::{Changed, Manager, Request, Write};
 use crate::{
     Namespace,
     error::Refusal,
@@ -20,19 +21,29 @@ pub(super) type Edit<'a> = dyn Fn(&Namespace, Timestamp) -> Option<Deployments> 
 impl Manager {
     /// Stores and replicates the deployments that `edit` derives from the stored namespace, and
     /// returns its result. `edit` runs again after a concurrent write.
-    pub async fn edit_deployments<T: Send, E: Send>(
+    pub async fn edit_deployments<T: Message + Default, E: Send>(
         &self,
         id: &NamespaceId,
         edit: impl Fn(&Namespace, Timestamp) -> Result<(Deployments, T), E> + Sync,
     ) -> Result<Result<T, E>, Refusal> {
-        let outcome = Mutex::new(None);
+        let (outcome, response) = (Mutex::new(None), Mutex::default());
         let edit = |namespace: &Namespace, now| {
             let result = edit(namespace, now);
             let after = result.as_ref().ok().map(|(after, _)| after.clone());
+            if let Ok((_, value)) = &result {
+                *response.lock() = value.encode_to_vec().into();
+            }
             *outcome.lock() = Some(result.map(|(_, value)| value));
             after
         };
-        self.write(&Request::Deployments(id, &edit)).await?;
+        let changed = self
+            .write(&Request::Deployments(id, &edit, &response))
+            .await?;
+        if let (Some(call_id), Changed::Unchanged(namespace)) = (self.call_id(), &changed)
+            && let Some(first) = namespace.receipts.response(call_id)
+        {
+            return Ok(Ok(T::decode(first.clone()).unwrap_or_default()));
+        }
         outcome.into_inner().ok_or(Refusal::Contended)
     }
 

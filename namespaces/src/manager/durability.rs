@@ -15,8 +15,6 @@ use crate::{
     rules::{Authority, EndpointChange, Transition},
 };
 
-/// A peer pulls every 300 ms, and acknowledges with its next pull.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Reads from other clusters.
@@ -38,6 +36,8 @@ pub(super) struct Confirming {
     authority: Authority,
     /// Set if the call has an entry in the audit log.
     note: Option<ChangeNote>,
+    /// Set if a gateway has sent the call, and may send it again.
+    call_id: Option<u64>,
 }
 
 impl Manager {
@@ -57,6 +57,7 @@ impl Manager {
                     may_fail_over: false,
                 },
                 note: None,
+                call_id: None,
             }),
         )
     }
@@ -70,6 +71,21 @@ impl Manager {
             client.note = note;
         }
         manager
+    }
+
+    /// Returns the same manager for one call of a gateway. It makes at most one change, which
+    /// leaves a receipt.
+    #[must_use]
+    pub fn for_call(&self, call_id: Option<u64>) -> Self {
+        let mut manager = self.clone();
+        if let Some(client) = &mut manager.2 {
+            client.call_id = call_id;
+        }
+        manager
+    }
+
+    pub(super) fn call_id(&self) -> Option<u64> {
+        self.2.as_ref()?.call_id
     }
 
     /// Returns `None` if no entry in the audit log describes this manager's changes.
@@ -98,15 +114,20 @@ impl Manager {
         } else {
             standby
         };
-        // A cluster that has taken over still acknowledges, although its own changes win the merge.
-        let merged_under = timeout(CONFIRMATION_TIMEOUT, async {
+        let merged = async {
             self.until_acknowledged(&confirming.outbox, other).await?;
-            confirming
-                .peers
-                .failover_version(other, &namespace.id)
-                .await
-        });
-        if Box::pin(merged_under).await == Ok(Some(namespace.failover_version)) {
+            let version = confirming.peers.failover_version(other, &namespace.id);
+            Some(self.is_same_line(namespace, version.await?).await)
+        };
+        let is_confirmed = async {
+            tokio::select! {
+                biased;
+                Some(is_kept) = merged => is_kept,
+                () = self.0.registry.until_alone(namespace) => true,
+            }
+        };
+        let limit = namespace.without_standby().confirmation();
+        if Box::pin(timeout(limit, is_confirmed)).await == Ok(true) {
             return Ok(());
         }
         Err(Refusal::Unconfirmed {
@@ -138,6 +159,22 @@ impl Manager {
                     }
                 }
                 Ok(())
+            }
+        }
+    }
+
+    /// Whether a peer that has acknowledged the namespace's changes under `version` keeps them. It
+    /// does after a switchover, but a cluster that has taken over acknowledges and ignores them.
+    async fn is_same_line(&self, namespace: &Namespace, version: FailoverVersion) -> bool {
+        if version <= namespace.failover_version {
+            return true;
+        }
+        loop {
+            match self.0.registry.by_id(&namespace.id) {
+                Some(now) if now.failover_version < version => sleep(POLL_INTERVAL).await,
+                now => {
+                    return now.is_some_and(|now| now.rewind_version == namespace.rewind_version);
+                }
             }
         }
     }
@@ -209,7 +246,7 @@ impl Request<'_> {
             Self::Deprecate(name) | Self::CreateRule(name, ..) | Self::DeleteRule(name, _) => {
                 **name == namespace.name
             }
-            Self::Delete(id, _) | Self::Deployments(id, _) => **id == namespace.id,
+            Self::Delete(id, _) | Self::Deployments(id, ..) => **id == namespace.id,
             Self::TaskQueue(wanted, _) => wanted.namespace == namespace.name.as_str(),
             Self::Endpoint(_, EndpointChange::Create(wanted)) => {
                 let endpoints = namespace.nexus_endpoints.values();

@@ -15,11 +15,6 @@ impl Manager {
         Ok(Endpoints::of(self.0.registry.all(), &here))
     }
 
-    /// The id for an endpoint that is to be made.
-    pub fn new_endpoint_id(&self) -> String {
-        self.0.env.random.uuid().to_string()
-    }
-
     /// Changes an endpoint, and returns those of the namespace that was written. Its spec has been validated.
     pub async fn change_endpoint(
         &self,

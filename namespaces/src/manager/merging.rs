@@ -149,7 +149,14 @@ impl Manager {
             Merge::Update(namespace) => {
                 let (told, here) = (task.nexus_endpoints.as_ref(), &topology.current);
                 let is_owed = by_id.is_some_and(|before| {
-                    before.config_version.max(task.config_version) < namespace.config_version
+                    // The new active cluster has ignored this cluster's last messages.
+                    let keeps_fenced_changes = before.is_active_in(here)
+                        && task
+                            .fenced_versions
+                            .contains(&before.failover_version.get())
+                        && !namespace.is_fenced(before.failover_version);
+                    keeps_fenced_changes
+                        || before.config_version.max(task.config_version) < namespace.config_version
                         || endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
                         || endpoint::is_key_owed(&before, &namespace, told)
                 });

@@ -6,7 +6,7 @@ use proto_ids::{
 };
 
 use crate::{
-    Pause,
+    Fences, Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{change::Stamp, directory::Topology},
@@ -34,8 +34,10 @@ pub(crate) fn fail_over(
     namespace.pause = Pause::None;
     raise(topology, namespace, stamp)?;
     if moved {
-        namespace.fenced_version = None;
-        if !is_handed_over {
+        if is_handed_over {
+            namespace.fences = namespace.fences.after_lossless_move(topology, None);
+        } else {
+            namespace.fences = Fences::default();
             namespace.rewind_version = namespace.failover_version;
         }
         remember(namespace, stamp);

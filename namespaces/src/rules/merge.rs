@@ -4,6 +4,7 @@
 //! [`super::settings`]), and so are Nexus endpoints. All clusters end with the same namespace,
 //! whatever the order of the messages.
 
+use namespaces_keys::AUTOMATIC_FAILOVER_KEY;
 use proto_ids::{ClusterName, FailoverVersion, FormatLevel, NamespaceId, Timestamp};
 use proto_messages::{
     temporal::{
@@ -19,7 +20,7 @@ use proto_messages::{
 use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use crate::{
-    Pause,
+    Fences, Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{
@@ -185,6 +186,7 @@ impl<'a> Message<'a> {
         let mut namespace = self.to_namespace(topology, source, None);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
+        namespace.receipts.merge(self.task.receipts.iter().cloned());
         self.merge_suspect_versions(&mut namespace);
         self.merge_rewind_version(&mut namespace, None);
         if self.task.namespace_operation() == NamespaceOperation::Update {
@@ -203,8 +205,18 @@ impl<'a> Message<'a> {
     ) -> Result<Merge, Refusal> {
         let current = &topology.current;
         let mut namespace = known.clone();
+        if self.is_unconfirmed(topology, source, known) {
+            // These never wait for a confirmation, and their merges lose nothing.
+            self.merge_suspect_versions(&mut namespace);
+            if let Some(told) = &self.task.nexus_endpoints {
+                namespace.callback_keys.merge(&told.callback_keys);
+            }
+            return Ok(outcome(known, namespace, stamp));
+        }
         if known.failover_version.get() < self.task.failover_version {
             self.apply_failover(&mut namespace);
+            namespace.fences =
+                Fences::merged(topology, known, &namespace, &self.task.fenced_versions);
             namespace.failover_notification_version = stamp.notification_version;
             let was_writable = known.is_active_in(current) && !known.is_in_planned_handover();
             if was_writable && !namespace.is_active_in(current) {
@@ -226,20 +238,36 @@ impl<'a> Message<'a> {
             has_task_queues: self.task.task_queues.is_some(),
             has_workflow_rules: self.task.workflow_rules.is_some(),
         };
+        if known.is_active_in(current) && namespace.is_fenced(known.failover_version) {
+            discard_unconfirmed(&mut namespace, &remote);
+        }
         settings::merge(topology, &mut namespace, &remote);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
+        namespace.receipts.merge(self.task.receipts.iter().cloned());
         self.merge_suspect_versions(&mut namespace);
         self.merge_rewind_version(&mut namespace, Some(known));
         if namespace.lives_in(current) && !known.lives_in(current) {
             Self::join_late(current, &mut namespace);
         }
         partial::give_up_the_gone(&mut namespace, current);
-        if namespace == *known {
-            return Ok(Merge::Ignored);
-        }
-        namespace.notification_version = stamp.notification_version;
-        Ok(Merge::Update(namespace))
+        Ok(outcome(known, namespace, stamp))
+    }
+
+    /// Whether the message has changes that the cluster which took over had not confirmed. Their
+    /// writer discards them when it learns of the takeover. If it has acknowledged them after all,
+    /// it sends them again under the new version.
+    fn is_unconfirmed(
+        &self,
+        topology: &Topology,
+        source: Option<&ClusterName>,
+        known: &Namespace,
+    ) -> bool {
+        let version = FailoverVersion::new(self.task.failover_version);
+        let writer = topology.cluster_of(version);
+        known.is_fenced(version)
+            && source == Some(&writer)
+            && Some(FormatLevel::V7) <= topology.format_level(&writer)
     }
 
     /// Ignores clusters that do not have the namespace, and versions that it has not reached.
@@ -321,7 +349,6 @@ impl<'a> Message<'a> {
     }
 
     fn apply_failover(&self, namespace: &mut Namespace) {
-        namespace.fenced_version = None;
         namespace.active_cluster = self.replication.active_cluster_name.as_str().into();
         // Only Temporal reports a handover. It has no deadline, so it counts as overdue.
         if self.replication.state() != ReplicationState::Handover {
@@ -346,6 +373,26 @@ impl<'a> Message<'a> {
             })
             .collect();
     }
+}
+
+fn outcome(known: &Namespace, mut merged: Namespace, stamp: Stamp) -> Merge {
+    if merged == *known {
+        return Merge::Ignored;
+    }
+    merged.notification_version = stamp.notification_version;
+    Merge::Update(merged)
+}
+
+/// Drops whatever a client can have changed in a deposed cluster. The merge that follows restores
+/// everything that was confirmed, because the cluster that took over has it.
+fn discard_unconfirmed(namespace: &mut Namespace, remote: &settings::Remote<'_>) {
+    let own = namespace.clone();
+    settings::replace(namespace, remote.namespace);
+    // A change of this policy is acknowledged through the witness, without a confirmation.
+    settings::copy_data(AUTOMATIC_FAILOVER_KEY, Some(&own), namespace);
+    namespace.nexus_endpoints.clear();
+    namespace.deployments = Default::default();
+    namespace.receipts = Default::default();
 }
 
 #[cfg(test)]

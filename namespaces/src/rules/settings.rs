@@ -109,6 +109,11 @@ pub(crate) fn copy_data(data_key: &str, from: Option<&Namespace>, to: &mut Names
     };
 }
 
+/// Gives `namespace` the settings of `other`, with their stamps.
+pub(crate) fn replace(namespace: &mut Namespace, other: &Namespace) {
+    Registers::read(other).write(namespace);
+}
+
 /// Gives a received namespace the stamps of its message. Invalid stamps are ignored, because a
 /// failover in the same message must still be applied.
 pub(crate) fn accept_stamps(

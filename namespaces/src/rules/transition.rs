@@ -112,9 +112,11 @@ impl Transition {
                 match activation {
                     Activation::Announced if !before.is_held_since_restore() => {
                         after.rewind_version = before.rewind_version;
+                        after.fences = before.fences.after_lossless_move(topology, None);
                     }
                     Activation::InSync if can_fence(topology, before, to) => {
-                        after.fenced_version = Some(before.failover_version);
+                        let taken_over = Some(before.failover_version);
+                        after.fences = before.fences.after_lossless_move(topology, taken_over);
                     }
                     Activation::Requested | Activation::Announced | Activation::InSync => {}
                 }

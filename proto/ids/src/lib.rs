@@ -6,6 +6,7 @@ mod duration;
 pub mod maps;
 pub mod mutant;
 mod release;
+pub mod timeouts;
 
 pub use duration::{
     duration_argument, parse_duration, parse_go_duration, parse_go_duration_or_days,

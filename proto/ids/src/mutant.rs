@@ -92,6 +92,22 @@ mutants! {
     OldVersionConfirmed = "old-version-confirmed",
     /// The unconfirmed events of a deposed cluster extend the history of the new active cluster.
     UnconfirmedEventsKept = "unconfirmed-events-kept",
+    /// A run that only a deposed cluster has is created in the new active cluster.
+    UnconfirmedRunCreated = "unconfirmed-run-created",
+    /// A deposed cluster has the unconfirmed requests of its losing branches reapplied.
+    UnconfirmedReapplied = "unconfirmed-reapplied",
+    /// A deposed cluster becomes active again before it has discarded its unconfirmed writes.
+    ActiveWithUnconfirmedWrites = "active-with-unconfirmed-writes",
+    /// The page token of a history is valid only in the cluster that issued it.
+    PageTokenOfOneCluster = "page-token-of-one-cluster",
+    /// A Nexus call keeps waiting for the cluster that its target namespace has left.
+    NexusCallStays = "nexus-call-stays",
+    /// A refusal that had no effect reaches the gateway as an unknown outcome.
+    NotSentForgotten = "not-sent-forgotten",
+    /// A stored write fails before its cluster can decide to continue without the standby.
+    ConfirmationEndsEarly = "confirmation-ends-early",
+    /// A run does not recognize the repeat of a gateway's call.
+    ReceiptIgnored = "receipt-ignored",
     /// A task stays started although its response was withheld for a missing confirmation.
     UndeliveredStartKept = "undelivered-start-kept",
     /// Heartbeat timeouts count the time in which a synchronous namespace accepted no heartbeat.

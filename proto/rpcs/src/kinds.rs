@@ -41,6 +41,7 @@ impl Rpc {
     pub(crate) const fn refusing(self) -> Self {
         Self {
             is_refusing: true,
+            repeat: Repeat::Always,
             ..self
         }
     }
@@ -53,10 +54,42 @@ impl Rpc {
         }
     }
 
-    /// Marks a write whose second arrival has no further effect.
+    /// Marks a write whose second arrival has no further effect, and says why its response can differ.
+    pub(crate) const fn harmless(self, why: &'static str) -> Self {
+        Self {
+            repeat: Repeat::Harmless(why),
+            ..self
+        }
+    }
+
+    /// Says why a write cannot be repeated.
+    pub(crate) const fn unrepeatable(self, why: &'static str) -> Self {
+        Self {
+            repeat: Repeat::Never(why),
+            ..self
+        }
+    }
+
+    /// Marks a call of a writing kind that only reads, or whose repeat has the same effect and response.
     pub(crate) const fn repeatable(self) -> Self {
         Self {
             repeat: Repeat::Always,
+            ..self
+        }
+    }
+
+    /// Marks a write that leaves a receipt, or gets its request id from the gateway's call id.
+    pub(crate) const fn once(self) -> Self {
+        Self {
+            repeat: Repeat::WithCallId,
+            ..self
+        }
+    }
+
+    /// Like [`Self::once`], for a write whose token is valid for one attempt of one task.
+    pub(crate) const fn once_per_token(self) -> Self {
+        Self {
+            repeat: Repeat::WithIds(&["task_token"]),
             ..self
         }
     }
@@ -144,7 +177,7 @@ pub(crate) const READ_LOW: Rpc = Rpc {
 
 /// Changes something in a namespace.
 pub(crate) const WRITE: Rpc = Rpc {
-    repeat: Repeat::Never,
+    repeat: Repeat::Never(""),
     fence: Fence::Always,
     priority: Priority::Event,
     access: Access::Write,
@@ -257,7 +290,7 @@ pub(crate) const RECORD: Rpc = Rpc {
 
 /// Changes a namespace's own record.
 pub(crate) const CHANGE_RECORD: Rpc = Rpc {
-    repeat: Repeat::Never,
+    repeat: Repeat::Never(""),
     access: Access::Admin,
     is_audited: true,
     quota: QuotaClass::NamespaceChange,
@@ -266,7 +299,7 @@ pub(crate) const CHANGE_RECORD: Rpc = Rpc {
 
 /// Administers the cluster.
 pub(crate) const ADMIN: Rpc = Rpc {
-    repeat: Repeat::Never,
+    repeat: Repeat::Never(""),
     access: Access::Admin,
     ..SYSTEM
 };

@@ -185,12 +185,17 @@ pub enum Fence {
 /// Whether a call may be sent again, to any cluster, although it may already have taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repeat {
-    /// No. Every kind that writes inherits this.
-    Never,
-    /// Yes: it reads, polls, or has a token that is valid for one attempt of one task.
+    /// No, for this reason. Every kind that writes inherits this without a reason, which a test
+    /// rejects for the RPCs that a gateway serves.
+    Never(&'static str),
+    /// Yes: it reads or polls, or a second arrival has the same effect and response.
     Always,
-    /// Only if the request has all these fields, by which every replica recognizes a duplicate.
-    /// Dots separate the names of nested fields.
+    /// Yes, because a second arrival has no further effect. Its response can differ, for this reason.
+    Harmless(&'static str),
+    /// Yes, with the id that a gateway gives to the call. The repeat gets the first response.
+    WithCallId,
+    /// Like [`Self::WithCallId`]. A request that has all these fields needs no call id, so it may
+    /// also be sent again to a cluster before 0.7.0. Dots separate the names of nested fields.
     WithIds(&'static [&'static str]),
 }
 

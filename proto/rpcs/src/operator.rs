@@ -2,23 +2,26 @@
 
 use crate::{Rpc, kinds::*};
 
+const REMOVES_ITS_RECEIPT: &str = "It removes the record that would keep its receipt, and a \
+    repeat could delete a namespace that has been registered again under the same name.";
+
 #[rustfmt::skip] // a table
 pub(crate) const RPCS: &[Rpc] = &[
     served("AddOrUpdateRemoteCluster", ADMIN).audited(),
     served("RemoveRemoteCluster",      ADMIN).audited(),
-    served("ListClusters",             ADMIN),
+    served("ListClusters",             ADMIN).repeatable(),
 
-    served("AddSearchAttributes",      CHANGE_RECORD),
-    served("RemoveSearchAttributes",   CHANGE_RECORD),
+    served("AddSearchAttributes",      CHANGE_RECORD).once(),
+    served("RemoveSearchAttributes",   CHANGE_RECORD).once(),
     served("ListSearchAttributes",     RECORD),
-    served("DeleteNamespace",          CHANGE_RECORD),
+    served("DeleteNamespace",          CHANGE_RECORD).unrepeatable(REMOVES_ITS_RECEIPT),
     later ("SoftDeleteNamespace",      CHANGE_RECORD),
     later ("RestoreNamespace",         CHANGE_RECORD),
     later ("DescribeNamespaceRestore", RECORD),
 
-    served("CreateNexusEndpoint",      ADMIN).audited(),
-    served("UpdateNexusEndpoint",      ADMIN).audited(),
-    served("DeleteNexusEndpoint",      ADMIN).audited(),
-    served("GetNexusEndpoint",         ADMIN),
-    served("ListNexusEndpoints",       ADMIN),
+    served("CreateNexusEndpoint",      ADMIN).once().audited(),
+    served("UpdateNexusEndpoint",      ADMIN).once().audited(),
+    served("DeleteNexusEndpoint",      ADMIN).once().audited(),
+    served("GetNexusEndpoint",         ADMIN).repeatable(),
+    served("ListNexusEndpoints",       ADMIN).repeatable(),
 ];

@@ -2,6 +2,13 @@
 
 use crate::{Rpc, kinds::*};
 
+const TASK_HAS_ENDED: &str = "The repeat gets NOT_FOUND, as for a task that has timed out, and \
+    the worker drops its cached run. A receipt would have to keep the response's new tasks.";
+const CALLER_WAITS_IN_MEMORY: &str = "The repeat gets NOT_FOUND. Only the host that dispatched \
+    the task knows it, and the caller that waits for it repeats its own call.";
+const REPORTS_CURRENT_STATE: &str = "The repeat reports whether the activity is cancelled, paused \
+    or ended now, as the next heartbeat would.";
+
 #[rustfmt::skip] // a table
 pub(crate) const RPCS: &[Rpc] = &[
     // The cluster and its namespaces.
@@ -10,9 +17,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("GetSearchAttributes",                          SYSTEM),
     served("ListNamespaces",                               SYSTEM),
     served("DescribeNamespace",                            RECORD),
-    served("RegisterNamespace",                            CHANGE_RECORD),
-    served("UpdateNamespace",                              CHANGE_RECORD),
-    served("DeprecateNamespace",                           CHANGE_RECORD),
+    served("RegisterNamespace",                            CHANGE_RECORD).once(),
+    served("UpdateNamespace",                              CHANGE_RECORD).once(),
+    served("DeprecateNamespace",                           CHANGE_RECORD).once(),
 
     // Workflows.
     served("StartWorkflowExecution",                       START).deduplicated().unfenced_success(),
@@ -20,35 +27,35 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("ExecuteMultiOperation",                        START_AND_UPDATE),
     served("SignalWorkflowExecution",                      ACT).deduplicated().unfenced_success(),
     served("RequestCancelWorkflowExecution",               ACT).deduplicated(),
-    served("TerminateWorkflowExecution",                   ACT),
-    served("ResetWorkflowExecution",                       ACT),
-    served("DeleteWorkflowExecution",                      ACT),
+    served("TerminateWorkflowExecution",                   ACT).once(),
+    served("ResetWorkflowExecution",                       ACT).once(),
+    served("DeleteWorkflowExecution",                      ACT).once(),
     served("UpdateWorkflowExecution",                      UPDATE).flag("sync_update"),
     served("PollWorkflowExecutionUpdate",                  WAIT).flag("async_update"),
     served("QueryWorkflow",                                QUERY),
     served("DescribeWorkflowExecution",                    READ),
     served("GetWorkflowExecutionHistory",                  HISTORY),
     served("GetWorkflowExecutionHistoryReverse",           READ_LOW),
-    served("PauseWorkflowExecution",                       ACT).flag("workflow_pause"),
-    served("UnpauseWorkflowExecution",                     ACT).flag("workflow_pause"),
-    served("UpdateWorkflowExecutionOptions",               WRITE),
+    served("PauseWorkflowExecution",                       ACT).once().flag("workflow_pause"),
+    served("UnpauseWorkflowExecution",                     ACT).once().flag("workflow_pause"),
+    served("UpdateWorkflowExecutionOptions",               WRITE).once(),
     served("PollWorkflowExecutionTimeSkipping",            WAIT),
 
     // Workers and their tasks.
     served("PollWorkflowTaskQueue",                        POLL),
-    served("RespondWorkflowTaskCompleted",                 COMPLETE).repeatable(),
-    served("RespondWorkflowTaskFailed",                    COMPLETE).repeatable(),
-    served("RespondQueryTaskCompleted",                    COMPLETE_QUERY).repeatable(),
+    served("RespondWorkflowTaskCompleted",                 COMPLETE).harmless(TASK_HAS_ENDED),
+    served("RespondWorkflowTaskFailed",                    COMPLETE).harmless(TASK_HAS_ENDED),
+    served("RespondQueryTaskCompleted",                    COMPLETE_QUERY).harmless(CALLER_WAITS_IN_MEMORY),
     served("ResetStickyTaskQueue",                         WRITE_LOW).repeatable().unfenced_success(),
     served("PollActivityTaskQueue",                        POLL),
-    served("RecordActivityTaskHeartbeat",                  COMPLETE).repeatable(),
-    served("RecordActivityTaskHeartbeatById",              COMPLETE),
-    served("RespondActivityTaskCompleted",                 COMPLETE).repeatable(),
-    served("RespondActivityTaskCompletedById",             COMPLETE),
-    served("RespondActivityTaskFailed",                    COMPLETE).repeatable(),
-    served("RespondActivityTaskFailedById",                COMPLETE),
-    served("RespondActivityTaskCanceled",                  COMPLETE).repeatable(),
-    served("RespondActivityTaskCanceledById",              COMPLETE),
+    served("RecordActivityTaskHeartbeat",                  COMPLETE).harmless(REPORTS_CURRENT_STATE),
+    served("RecordActivityTaskHeartbeatById",              COMPLETE).harmless(REPORTS_CURRENT_STATE),
+    served("RespondActivityTaskCompleted",                 COMPLETE).once_per_token(),
+    served("RespondActivityTaskCompletedById",             COMPLETE).once(),
+    served("RespondActivityTaskFailed",                    COMPLETE).once_per_token(),
+    served("RespondActivityTaskFailedById",                COMPLETE).once(),
+    served("RespondActivityTaskCanceled",                  COMPLETE).once_per_token(),
+    served("RespondActivityTaskCanceledById",              COMPLETE).once(),
     served("ShutdownWorker",                               BEST_EFFORT),
     served("RecordWorkerHeartbeat",                        WRITE_LOW).repeatable().unfenced_success().flag("worker_heartbeats"),
     served("ListWorkers",                                  READ),
@@ -60,7 +67,7 @@ pub(crate) const RPCS: &[Rpc] = &[
     // Task queues.
     served("DescribeTaskQueue",                            READ),
     served("ListTaskQueuePartitions",                      READ_LOCAL),
-    served("UpdateTaskQueueConfig",                        WRITE),
+    served("UpdateTaskQueueConfig",                        WRITE).once(),
 
     // Lists.
     served("ListWorkflowExecutions",                       LIST),
@@ -71,66 +78,66 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("ListArchivedWorkflowExecutions",               LIST),
 
     // Schedules.
-    served("CreateSchedule",                               WRITE).flag("supports_schedules"),
+    served("CreateSchedule",                               WRITE).once().flag("supports_schedules"),
     served("DescribeSchedule",                             READ).flag("supports_schedules"),
-    served("UpdateSchedule",                               WRITE).flag("supports_schedules"),
-    served("PatchSchedule",                                WRITE).flag("supports_schedules"),
-    served("DeleteSchedule",                               WRITE).flag("supports_schedules"),
+    served("UpdateSchedule",                               WRITE).once().flag("supports_schedules"),
+    served("PatchSchedule",                                WRITE).once().flag("supports_schedules"),
+    served("DeleteSchedule",                               WRITE).once().flag("supports_schedules"),
     served("ListSchedules",                                LIST).flag("supports_schedules"),
     served("CountSchedules",                               LIST),
     served("ListScheduleMatchingTimes",                    READ),
 
     // Batches.
-    served("StartBatchOperation",                          WRITE),
-    served("StopBatchOperation",                           WRITE),
+    served("StartBatchOperation",                          WRITE).once(),
+    served("StopBatchOperation",                           WRITE).once(),
     served("DescribeBatchOperation",                       READ),
     served("ListBatchOperations",                          LIST),
 
     // Activities of workflows, under the older names.
-    served("PauseActivity",                                WRITE),
-    served("UnpauseActivity",                              WRITE),
-    served("ResetActivity",                                WRITE),
-    served("UpdateActivityOptions",                        WRITE),
+    served("PauseActivity",                                WRITE).once(),
+    served("UnpauseActivity",                              WRITE).once(),
+    served("ResetActivity",                                WRITE).once(),
+    served("UpdateActivityOptions",                        WRITE).once(),
 
     // Activities, in a workflow or without one.
-    served("PauseActivityExecution",                       ACT),
-    served("UnpauseActivityExecution",                     ACT),
-    served("ResetActivityExecution",                       ACT),
-    served("UpdateActivityExecutionOptions",               ACT),
+    served("PauseActivityExecution",                       ACT).once(),
+    served("UnpauseActivityExecution",                     ACT).once(),
+    served("ResetActivityExecution",                       ACT).once(),
+    served("UpdateActivityExecutionOptions",               ACT).once(),
     served("StartActivityExecution",                       START).deduplicated().flag("standalone_activities"),
     served("DescribeActivityExecution",                    HISTORY).flag("standalone_activities"),
     served("PollActivityExecution",                        WAIT).flag("standalone_activities"),
     served("ListActivityExecutions",                       LIST).flag("standalone_activities"),
     served("CountActivityExecutions",                      LIST).flag("standalone_activities"),
-    served("RequestCancelActivityExecution",               ACT).flag("standalone_activities"),
-    served("TerminateActivityExecution",                   ACT).flag("standalone_activities"),
-    served("DeleteActivityExecution",                      ACT).flag("standalone_activities"),
+    served("RequestCancelActivityExecution",               ACT).once().flag("standalone_activities"),
+    served("TerminateActivityExecution",                   ACT).once().flag("standalone_activities"),
+    served("DeleteActivityExecution",                      ACT).once().flag("standalone_activities"),
 
     // Nexus.
     served("PollNexusTaskQueue",                           POLL).flag("nexus"),
-    served("RespondNexusTaskCompleted",                    COMPLETE_NEXUS).repeatable().flag("nexus"),
-    served("RespondNexusTaskFailed",                       COMPLETE_NEXUS).repeatable().flag("nexus"),
-    served("StartNexusOperationExecution",                 START).flag("standalone_nexus_operation"),
+    served("RespondNexusTaskCompleted",                    COMPLETE_NEXUS).harmless(CALLER_WAITS_IN_MEMORY).flag("nexus"),
+    served("RespondNexusTaskFailed",                       COMPLETE_NEXUS).harmless(CALLER_WAITS_IN_MEMORY).flag("nexus"),
+    served("StartNexusOperationExecution",                 START).once().flag("standalone_nexus_operation"),
     served("DescribeNexusOperationExecution",              HISTORY).flag("standalone_nexus_operation"),
     served("PollNexusOperationExecution",                  WAIT).flag("standalone_nexus_operation"),
     served("ListNexusOperationExecutions",                 LIST).flag("standalone_nexus_operation"),
     served("CountNexusOperationExecutions",                LIST).flag("standalone_nexus_operation"),
-    served("RequestCancelNexusOperationExecution",         ACT).flag("standalone_nexus_operation"),
-    served("TerminateNexusOperationExecution",             ACT).flag("standalone_nexus_operation"),
-    served("DeleteNexusOperationExecution",                ACT).flag("standalone_nexus_operation"),
+    served("RequestCancelNexusOperationExecution",         ACT).once().flag("standalone_nexus_operation"),
+    served("TerminateNexusOperationExecution",             ACT).once().flag("standalone_nexus_operation"),
+    served("DeleteNexusOperationExecution",                ACT).once().flag("standalone_nexus_operation"),
 
     // Worker deployments.
     served("ListWorkerDeployments",                        LIST),
     served("DescribeWorkerDeployment",                     READ),
     served("DescribeWorkerDeploymentVersion",              READ),
-    served("SetWorkerDeploymentCurrentVersion",            WRITE),
-    served("SetWorkerDeploymentRampingVersion",            WRITE),
-    served("SetWorkerDeploymentManager",                   WRITE),
-    served("UpdateWorkerDeploymentVersionMetadata",        WRITE),
-    served("DeleteWorkerDeployment",                       WRITE),
-    served("DeleteWorkerDeploymentVersion",                WRITE),
-    served("CreateWorkerDeployment",                       WRITE).flag("server_scaled_deployments"),
-    served("CreateWorkerDeploymentVersion",                WRITE).flag("server_scaled_deployments"),
+    served("SetWorkerDeploymentCurrentVersion",            WRITE).once(),
+    served("SetWorkerDeploymentRampingVersion",            WRITE).once(),
+    served("SetWorkerDeploymentManager",                   WRITE).once(),
+    served("UpdateWorkerDeploymentVersionMetadata",        WRITE).once(),
+    served("DeleteWorkerDeployment",                       WRITE).once(),
+    served("DeleteWorkerDeploymentVersion",                WRITE).once(),
+    served("CreateWorkerDeployment",                       WRITE).once().flag("server_scaled_deployments"),
+    served("CreateWorkerDeploymentVersion",                WRITE).once().flag("server_scaled_deployments"),
     served("UpdateWorkerDeploymentVersionComputeConfig",   WRITE).flag("server_scaled_deployments").refusing(),
     served("ValidateWorkerDeploymentVersionComputeConfig", READ).flag("server_scaled_deployments").refusing(),
 
@@ -147,9 +154,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("SetCurrentDeployment",                         WRITE).refusing(),
 
     // Workflow rules.
-    served("CreateWorkflowRule",                           WRITE),
+    served("CreateWorkflowRule",                           WRITE).once(),
     served("DescribeWorkflowRule",                         READ),
-    served("DeleteWorkflowRule",                           WRITE),
+    served("DeleteWorkflowRule",                           WRITE).once(),
     served("ListWorkflowRules",                            READ),
     served("TriggerWorkflowRule",                          WRITE).refusing(),
 ];

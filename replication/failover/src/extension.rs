@@ -342,6 +342,20 @@ impl ReplicationExtensionService for Extension {
         self.replace_run(request).await.map(Response::new)
     }
 
+    async fn discard_unconfirmed(
+        &self,
+        request: Request<DiscardUnconfirmedRequest>,
+    ) -> Result<Response<DiscardUnconfirmedResponse>, Status> {
+        let message = request.get_ref();
+        check_speaks_for(request.extensions(), &message.cluster_name)?;
+        if self.of_id(&request, &message.namespace_id).await?.is_none() {
+            return Err(status::namespace_not_found(&message.namespace_id));
+        }
+        let shards = &self.0.cluster.shards;
+        let discarded = shards.discard_shard_unconfirmed(request.into_inner());
+        discarded.await.map(Response::new)
+    }
+
     async fn list_replaced_copies(
         &self,
         request: Request<ListReplacedCopiesRequest>,
@@ -418,7 +432,7 @@ impl ReplicationExtensionService for Extension {
                 active_cluster: namespace.active_cluster.to_string(),
                 failover_version: namespace.failover_version.get(),
                 is_partial: namespace.is_partial(),
-                fenced_version: namespace.fenced_version.map(|version| version.get()),
+                fenced_version: namespace.fences.to_wire().pop(),
             }));
         }
         let mut there = deps.remotes.workflows(&cluster)?;

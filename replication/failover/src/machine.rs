@@ -13,3 +13,4 @@ pub(crate) mod handover;
 pub(crate) mod request;
 mod row;
 pub(crate) mod standby;
+mod unconfirmed;

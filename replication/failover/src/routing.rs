@@ -6,13 +6,13 @@ use std::{pin::pin, time::Duration};
 
 use cluster_rpc::gateway;
 use cluster_runtime::CancellationToken;
-use namespaces::Registry;
+use namespaces::{Clusters, Namespace, Registry};
 use prost::Message;
 use proto_failover::meridian::gateway::v1::{
     ClusterRoutes, GetRoutesRequest, GetRoutesResponse, NamespaceRoute,
 };
 use proto_failover_service::meridian::gateway::v1::routing_service_server::RoutingService;
-use proto_ids::ClusterName;
+use proto_ids::FormatLevel;
 use tokio::time::sleep;
 use tonic::{Request, Response, Status};
 
@@ -24,8 +24,8 @@ const SCAN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The gRPC service for gateways.
 pub struct Routing {
-    /// This cluster.
-    pub cluster: ClusterName,
+    /// The cluster directory.
+    pub clusters: Clusters,
     /// Its namespaces.
     pub registry: Registry,
     /// Records the gateways that call.
@@ -35,24 +35,34 @@ pub struct Routing {
 }
 
 impl Routing {
+    /// A Temporal cluster has no release, and ignores the ids.
+    fn recognizes_call_ids(&self, namespace: &Namespace) -> bool {
+        let here = self.clusters.current_name();
+        let mut peers = namespace.clusters.iter().filter(|name| **name != here);
+        self.clusters.all_reached(namespace, FormatLevel::V7)
+            && peers
+                .all(|name| (self.clusters.get(name)).is_some_and(|peer| peer.release.is_some()))
+    }
+
     fn routes(&self) -> ClusterRoutes {
-        let all = self.registry.all();
+        let (all, here) = (self.registry.all(), self.clusters.current_name());
         let stored = all
             .iter()
-            .filter(|one| !one.is_deleted() && (!one.is_global || one.lives_in(&self.cluster)));
+            .filter(|one| !one.is_deleted() && (!one.is_global || one.lives_in(&here)));
         let namespaces = stored.map(|one| NamespaceRoute {
             name: one.name.to_string(),
             id: one.id.to_string(),
             active_cluster: if one.is_global {
                 one.active_cluster.to_string()
             } else {
-                self.cluster.to_string()
+                here.to_string()
             },
             failover_version: one.failover_version.get(),
             is_global: one.is_global,
+            recognizes_call_ids: self.recognizes_call_ids(one),
         });
         ClusterRoutes {
-            cluster: self.cluster.to_string(),
+            cluster: here.to_string(),
             namespaces: namespaces.collect(),
         }
     }

@@ -450,7 +450,7 @@ impl FailoverService for Failovers {
             .await?;
         let target = ClusterName::new(&message.cluster_name);
         Ok(Response::new(
-            delivery::report(&self.0, &namespace, &target, message.source_version).await?,
+            delivery::report(&self.0, &namespace, &target, message).await?,
         ))
     }
 }

@@ -13,7 +13,7 @@ pub(crate) static PROBE_TIMEOUT: Key<Duration> = Key::new(
 
 pub(crate) static FAILURE_TIMEOUT: Key<Duration> = Key::new(
     "frontend.automaticFailoverTimeout",
-    Duration::from_secs(4),
+    proto_ids::timeouts::FAILURE_DETECTION,
     "How long the other cluster must be silent, both in the witness and to direct calls, before automatic failover considers it down. 0 means the default.",
 )
 .default_if_zero();

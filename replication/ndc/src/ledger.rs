@@ -33,6 +33,8 @@ pub enum Place {
     DisplacedRun,
     /// Nowhere, because a client had deleted the run.
     DeletedRun,
+    /// Nowhere, because the standby had not confirmed it when it took over.
+    Unconfirmed,
 }
 
 /// How far the reapplication of a losing request is. If the request was reapplied and that event
@@ -165,6 +167,24 @@ impl WinningRun {
     }
 }
 
+impl<'a> LateEvent<'a> {
+    /// An event that no run of this cluster has, so that nothing is known about its circumstances.
+    pub fn without_run(event: &'a HistoryEvent, run_id: &'a RunId, place: Place) -> Self {
+        Self {
+            event,
+            run_id,
+            place,
+            delivery: Delivery::Unneeded,
+            scheduled: None,
+            started: None,
+            shares_scheduled: false,
+            ran_on_winner: false,
+            may_be_repeated: false,
+            is_unfinished_task: false,
+        }
+    }
+}
+
 impl LateEvent<'_> {
     /// Returns the entry without its workflow id and recorder, or `None` if the event is neither an
     /// acknowledged write nor evidence of a side effect. `winners` has the newest run first.
@@ -214,7 +234,8 @@ impl LateEvent<'_> {
         let runs = winners.iter().rev();
         let events = runs.flat_map(|run| run.events.iter().map(move |event| (run, event)));
         events.filter(|(run, event)| {
-            let is_own_branch = run.run_id == *self.run_id && self.place != Place::LosingBranch;
+            let is_own_branch = run.run_id == *self.run_id
+                && !matches!(self.place, Place::LosingBranch | Place::Unconfirmed);
             let is_same = match is_reappliable(self.event) {
                 true => is_copy(self.event, event),
                 false => run.run_id == *self.run_id && is_adopted(self.event, event),
@@ -230,6 +251,10 @@ impl LateEvent<'_> {
             }
             Place::Surviving => (Disposition::Kept, ""),
             Place::DeletedRun => (Disposition::Discarded, "a client deleted the run"),
+            Place::Unconfirmed if !self.has_copy(winners) => (
+                Disposition::Unconfirmed,
+                "its caller has repeated it, or has received an error",
+            ),
             _ if is_reappliable(self.event) || self.has_copy(winners) => {
                 self.settle_request(winners, &mut entry)
             }
@@ -240,7 +265,7 @@ impl LateEvent<'_> {
                 Disposition::Discarded,
                 "the workflow still waits for this result",
             ),
-            Place::LosingBranch => (
+            Place::LosingBranch | Place::Unconfirmed => (
                 Disposition::Superseded,
                 "the run continued on another branch",
             ),
@@ -262,6 +287,8 @@ impl LateEvent<'_> {
         );
         let is_listed = match (listing.kind, self.place) {
             _ if schedules_task && !self.is_unfinished_task => false,
+            // No worker or other run has seen such an event.
+            (Kind::Evidence(_), Place::Unconfirmed) => false,
             (Kind::Evidence(SideEffect::WorkerNeedsRestart), place) => place == Place::LosingBranch,
             (Kind::Evidence(_), Place::Surviving) => self.ran_on_winner || self.may_be_repeated,
             _ => true,
@@ -365,7 +392,7 @@ impl LateEvent<'_> {
         let is_kept = self.place == Place::Surviving;
         let mut others = (winners.iter()).filter(|run| !is_kept || run.run_id != *self.run_id);
         match (self.place, self.kind()?) {
-            (Place::DeletedRun, _) => None,
+            (Place::DeletedRun | Place::Unconfirmed, _) => None,
             _ if is_kept && !self.ran_on_winner && !self.may_be_repeated => None,
             (_, Kind::Evidence(effect)) => Some(effect),
             _ if ends_activity && is_kept && self.ran_on_winner => {

@@ -169,23 +169,6 @@ impl Run {
         losing.collect()
     }
 
-    /// Adds the event with which a cluster at `version` will claim this run, if `late` is a copy
-    /// that has new events of the `fenced` version.
-    pub fn predict_claim(&mut self, late: &Run, fenced: FailoverVersion, version: FailoverVersion) {
-        let last = self.last();
-        let is_extended = late.run_id == self.run_id
-            && late.last().version == fenced
-            && last.version <= fenced
-            && last.event_id < late.last().event_id;
-        if is_extended
-            && self.is_open()
-            && let Some(current) = self.branches.first_mut()
-        {
-            let event_id = last.event_id.next();
-            current.push(VersionItem { event_id, version });
-        }
-    }
-
     fn is_open(&self) -> bool {
         self.target == ReapplyTarget::Running
     }

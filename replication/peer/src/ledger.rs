@@ -10,7 +10,7 @@ use namespaces::Namespace;
 use prost::Message;
 use proto_failover::meridian::failover::v1::{CopyLedgerEntriesRequest, Disposition, LedgerEntry};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
-use proto_ids::{FormatLevel, NamespaceId};
+use proto_ids::{ClusterName, FormatLevel, NamespaceId};
 use proto_messages::temporal::api::enums::v1::EventType;
 use schema_store::{StoreError, record::RecordStore};
 use tonic::Status;
@@ -175,8 +175,19 @@ pub async fn copy_to_writer(
     if !namespace.lives_in(&writer) || level < Some(FormatLevel::V4) {
         return Ok(());
     }
-    let mut client = FailoverServiceClient::new(remotes.channel_to(&writer)?)
-        .peer(&remotes.label(&writer))
+    copy_to(remotes, &writer, namespace, entries).await
+}
+
+/// Sends entries that this cluster has recorded to another cluster.
+pub async fn copy_to(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    namespace: &Namespace,
+    entries: &[LedgerEntry],
+) -> Result<(), Status> {
+    let clusters = remotes.clusters();
+    let mut client = FailoverServiceClient::new(remotes.channel_to(cluster)?)
+        .peer(&remotes.label(cluster))
         .metadata(remotes.token()?);
     for entries in entries.chunks(PAGE) {
         let request = remotes::request(CopyLedgerEntriesRequest {

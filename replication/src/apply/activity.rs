@@ -1,13 +1,9 @@
 //! In-flight state of activities. The core says which state is newer, and arms timeouts and the retry, so
 //! that a failover finds them armed.
 
-use cluster_core::{
-    Durability, Transition, VersionItem,
-    component::activity::{ActivityInfo, Pause},
-};
+use cluster_core::{Durability, Transition, VersionItem, component::activity::ActivityInfo};
 use cluster_shard::{Txn, TxnError};
-use proto_ids::{EventId, RunId, RunKey, Timestamp};
-use proto_messages::{temporal::api::common::v1::RetryPolicy, time};
+use proto_ids::{EventId, RunId, RunKey};
 use proto_replication::{
     meridian::replication::v1::Outcome,
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
@@ -18,12 +14,12 @@ use tonic::Status;
 
 use super::{
     ROUNDS_MAX,
+    activity_state::in_flight,
     backfill::Pulled,
-    claim,
     context::{Applier, ApplyTarget, Progress},
     deleted,
     error::ApplyError,
-    ledger, status,
+    fence, ledger, status,
     transaction::{keep_tasks, loaded},
 };
 
@@ -52,6 +48,7 @@ impl Applier {
         for _ in 0..ROUNDS_MAX {
             let has_fetched = progress.gap.is_some();
             let apply = async |txn: &mut Txn| {
+                fence::check_unchanged(txn, at)?;
                 if !has_fetched {
                     self.require_run(txn, at, key, &items).await?;
                 }
@@ -137,8 +134,19 @@ async fn take(
         return Ok(Taken::Skipped);
     }
     let incoming = in_flight(attributes);
-    claim::claim_activity(txn, run_id, &incoming).await?;
-    sync(txn, run_id, incoming).await
+    let version = incoming.version;
+    let taken = sync(txn, run_id, incoming).await?;
+    let run = loaded(txn, run_id).await?;
+    // A later version has replaced the state without knowing of its calls.
+    let is_kept = (run.activities.get(&scheduled)).is_some_and(|local| local.version == version);
+    if is_kept && run.sync_activity_receipts(attributes.receipts.clone()) {
+        let transition = Transition {
+            durability: Durability::Durable,
+            ..Transition::default()
+        };
+        txn.put(run_id, transition)?;
+    }
+    Ok(taken)
 }
 
 /// Takes over the state of an activity that is of the run's current branch.
@@ -162,57 +170,4 @@ pub(super) async fn sync(
     };
     txn.put(run_id, transition)?;
     Ok(Taken::Applied)
-}
-
-fn in_flight(a: &SyncActivityTaskAttributes) -> ActivityInfo {
-    let at = |time: Option<&prost_types::Timestamp>| {
-        time.map(time::from_proto).unwrap_or(Timestamp::ZERO)
-    };
-    let is_started = a.started_event_id != 0;
-    let changes = a.changes.clone().unwrap_or_default();
-    let options = changes.options.unwrap_or_default();
-    let lasting = |d: &Option<prost_types::Duration>| time::duration_from_proto(d.as_ref());
-    // Temporal's clusters tell at least what concerns retries, or nothing.
-    let policy = || RetryPolicy {
-        initial_interval: a.retry_initial_interval,
-        backoff_coefficient: a.retry_backoff_coefficient,
-        maximum_interval: a.retry_maximum_interval,
-        maximum_attempts: a.retry_maximum_attempts,
-        non_retryable_error_types: Vec::new(),
-    };
-    let told = a.retry_initial_interval.is_some().then(policy);
-    let pause = changes.pause_info.map(Pause::from_replica);
-    ActivityInfo {
-        version: a.version.into(),
-        scheduled_event_id: a.scheduled_event_id.into(),
-        attempt: a.attempt.max(1),
-        attempt_scheduled_time: at(a.scheduled_time.as_ref()),
-        started_event_id: EventId::new(a.started_event_id.max(0)),
-        started_time: if is_started {
-            at(a.started_time.as_ref())
-        } else {
-            Timestamp::ZERO
-        },
-        identity: a.started_identity.clone(),
-        last_heartbeat_time: at(a.last_heartbeat_time.as_ref()),
-        heartbeat_details: a.details.clone(),
-        last_failure: a.last_failure.clone(),
-        last_worker_identity: a.last_worker_identity.clone(),
-        last_attempt_complete_time: at(a.last_attempt_complete_time.as_ref()),
-        stamp: a.stamp,
-        changes: changes.count,
-        pause: a.paused.then(|| pause.unwrap_or_default()),
-        reset: changes.activity_reset,
-        reset_heartbeat: changes.reset_heartbeats,
-        request_ids: changes.request_ids.map(Box::new),
-        last_deployment_version: a.last_deployment_version.clone().map(Box::new),
-        task_queue: options.task_queue.unwrap_or_default().name,
-        schedule_to_close_timeout: lasting(&options.schedule_to_close_timeout),
-        schedule_to_start_timeout: lasting(&options.schedule_to_start_timeout),
-        start_to_close_timeout: lasting(&options.start_to_close_timeout),
-        heartbeat_timeout: lasting(&options.heartbeat_timeout),
-        retry_policy: options.retry_policy.or(told),
-        priority: options.priority,
-        ..ActivityInfo::default()
-    }
 }

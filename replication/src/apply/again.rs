@@ -36,7 +36,7 @@ use tonic::{Code, Status};
 use super::{
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
-    finished_actions, pointer, reopen, status,
+    fence, finished_actions, pointer, reopen, status,
     transaction::loaded,
 };
 
@@ -67,7 +67,9 @@ impl Applier {
             return self.deliver_here(&at.shard, key, lost).await;
         }
         if namespace.active_cluster == at.source {
-            return self.hand_back(&at.source, &at.shard, key, lost).await;
+            let mut lost = lost.clone();
+            fence::remove_unconfirmed(&namespace, &mut lost);
+            return self.hand_back(&at.source, &at.shard, key, &lost).await;
         }
         Ok(())
     }

@@ -291,7 +291,7 @@ async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, Appl
         return Ok(Outcome::Skipped);
     }
     let task = Task {
-        version: run.last_version(),
+        version: active_since,
         fire_at: None,
         kind: TaskKind::DeleteExecution,
     };

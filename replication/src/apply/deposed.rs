@@ -52,7 +52,8 @@ impl Applier {
             && !namespace.is_active_in(&self.deps().clusters.current_name())
     }
 
-    async fn flush_deposed(&self, shard: &Shard, key: &RunKey) -> Result<(), Status> {
+    /// Writes the run's buffered events to its history, if this cluster was deposed.
+    pub(super) async fn flush_deposed(&self, shard: &Shard, key: &RunKey) -> Result<(), Status> {
         let (here, clusters) = (self.here(), &self.deps().clusters);
         let flush = async |txn: &mut Txn| -> Result<(), ApplyError> {
             let run = txn.peek(&key.run_id).await?;

@@ -184,7 +184,7 @@ impl Applier {
     }
 
     /// Completes the entries, and stores them in this cluster.
-    async fn store_entries(
+    pub(super) async fn store_entries(
         &self,
         namespace: &Namespace,
         key: &RunKey,

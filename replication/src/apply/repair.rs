@@ -1,4 +1,5 @@
-//! The repair of a run whose copies have diverged, or whose local copy is damaged.
+//! The repair of a run whose copies have diverged, or whose local copy is damaged or has
+//! unconfirmed writes.
 
 mod commit;
 mod decision;
@@ -9,5 +10,6 @@ mod mismatch;
 mod remote_copy;
 mod replace;
 mod request;
+mod unconfirmed;
 
 pub use limiter::RepairLimiter;

@@ -13,7 +13,7 @@ use super::{
     backfill::Pulled,
     base,
     context::{Applier, ApplyTarget, Progress},
-    status,
+    fence, status,
 };
 
 impl Applier {
@@ -34,6 +34,7 @@ impl Applier {
             return Ok(Outcome::Skipped);
         }
         let take = async |txn: &mut Txn| {
+            fence::check_unchanged(txn, at)?;
             let context = txn.decision_context();
             let Some(run) = txn.run(&key.run_id).await? else {
                 return Ok(());

@@ -15,9 +15,10 @@ pub(crate) fn shard(error: ShardError) -> Status {
             statuses::shard_ownership_lost(owner.as_deref().unwrap_or_default(), "")
         }
         ShardError::Lost(_) => statuses::shard_ownership_lost("", ""),
-        ShardError::Unavailable(_) | ShardError::Dropped(_) | ShardError::Unconfirmed(_) => {
-            statuses::unavailable(error.to_string())
-        }
+        ShardError::Unavailable(_)
+        | ShardError::Dropped(_)
+        | ShardError::Unconfirmed(_)
+        | ShardError::Stalled(_) => statuses::unavailable(error.to_string()),
         ShardError::Rejected(_) => statuses::invalid_argument(error.to_string()),
         ShardError::Corrupt(_) => Status::data_loss(error.to_string()),
     }

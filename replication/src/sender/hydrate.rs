@@ -218,6 +218,11 @@ async fn history(
     {
         state.buffered = None;
     }
+    // Earlier tasks have carried the other receipts, unless their activity had ended by then.
+    if let Some(state) = &mut run_state {
+        let is_due = |event_id: i64| first.get() - 1 <= event_id;
+        (state.receipts).retain(|receipt| is_due(receipt.last_event_id) || receipt.activity != 0);
+    }
     let Some(history) = holder(&versions, last) else {
         if is_active {
             return Err(SourceError::Stuck(format!(
@@ -414,6 +419,7 @@ fn activity_attributes(run: &MutableState, activity: &ActivityInfo) -> SyncActiv
         retry_maximum_attempts: policy.maximum_attempts,
         retry_backoff_coefficient: policy.backoff_coefficient,
         start_version: activity.version.get(),
+        receipts: run.receipts_of_activity(activity.scheduled_event_id),
         changes: may_differ.then(|| ActivityChanges {
             count: activity.changes,
             pause_info: activity.pause.as_ref().map(Pause::to_replica),

@@ -7,12 +7,12 @@ use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
 use proto_replication::meridian::replication::v1::{
     ActivateRunsResponse, ApplyRequest, ApplyResponse, AwaitConfirmationRequest,
     AwaitConfirmationResponse, CompareRunsResponse, CompareShardRunsRequest,
-    CompareWithPeerRequest, CompareWithPeerResponse, CopiedRunsRequest, ExportRunsRequest,
-    ExportRunsResponse, FlushBufferedEventsRequest, FlushBufferedEventsResponse,
-    FreezeNamespaceRequest, FreezeNamespaceResponse, GetHistoryDigestsResponse, GetReplaysResponse,
-    GetShardHistoryDigestsRequest, GetShardReplicationStatusRequest,
-    GetShardReplicationStatusResponse, ImportRunsRequest, ImportRunsResponse,
-    ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
+    CompareWithPeerRequest, CompareWithPeerResponse, CopiedRunsRequest, DiscardUnconfirmedRequest,
+    DiscardUnconfirmedResponse, ExportRunsRequest, ExportRunsResponse, FlushBufferedEventsRequest,
+    FlushBufferedEventsResponse, FreezeNamespaceRequest, FreezeNamespaceResponse,
+    GetHistoryDigestsResponse, GetReplaysResponse, GetShardHistoryDigestsRequest,
+    GetShardReplicationStatusRequest, GetShardReplicationStatusResponse, ImportRunsRequest,
+    ImportRunsResponse, ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
     ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
     ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
     PollShardChangesResponse, RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest,
@@ -307,6 +307,16 @@ impl ReplicationApplyService for ReplicationHost {
         Ok(Response::new(RepairRunResponse {
             reapplied_events: i32::try_from(reapplied).unwrap_or(i32::MAX),
         }))
+    }
+
+    async fn discard_shard_unconfirmed(
+        &self,
+        request: Request<DiscardUnconfirmedRequest>,
+    ) -> Result<Response<DiscardUnconfirmedResponse>, Status> {
+        let request = request.into_inner();
+        let key = run_key(&request.namespace_id, request.execution.as_ref())?;
+        let discarded = Box::pin(self.applier.discard_unconfirmed(&key, &request)).await;
+        discarded.map(Response::new)
     }
 
     async fn flush_buffered_events(

@@ -37,6 +37,8 @@ pub enum Checker {
     Heartbeats,
     /// No task times out although its worker lives (`workload.running`).
     RunningWorkflows,
+    /// Each call through a gateway has one effect (`workload.effects`).
+    Effects,
     /// Every Nexus operation completes once.
     NexusOperations,
     /// A query reflects the writes that were acknowledged before it.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Case, Checker, Histories, Judgement, running, timers};
+use super::{Case, Checker, Histories, Judgement, effects, running, timers};
 use crate::{
     definition::{Limits, Span},
     oracle::{Call, Op},
@@ -103,7 +103,8 @@ pub fn within(rule: &str, measured_ms: Option<u64>, limit: Option<Span>) -> Opti
 pub(crate) fn no_failed_calls(calls: &[Call]) -> Judgement {
     let failed = calls
         .iter()
-        .filter(|c| is_client(c) && !c.acknowledged() && !c.workflow_id.starts_with("probe-"));
+        .filter(|c| is_client(c) || effects::is_patient_call(c))
+        .filter(|c| !c.acknowledged() && !c.workflow_id.starts_with("probe-"));
     let failed: Vec<_> = failed.map(Call::describe).collect();
     Judgement {
         rule: "no start or signal failed".to_owned(),

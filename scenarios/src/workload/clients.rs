@@ -361,6 +361,7 @@ async fn attempt(client: &Client, id: &str, op: &Op) -> Result<(), Status> {
         Op::Terminate { reason } => client.terminate(id, reason).await,
         Op::Start
         | Op::Delete
+        | Op::Effect { .. }
         | Op::Query { .. }
         | Op::Schedule { .. }
         | Op::Request { .. }

@@ -1,6 +1,8 @@
 //! Other namespaces beside the drill's, with a workflow each that gets signals. What happens to the drill's namespace is
 //! none of their business: the longest time that one of their signals took tells whether it was.
 
+pub(super) mod calls;
+
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;

@@ -4,11 +4,30 @@ Arguments: address, certificate folder, task queue.
 """
 
 import asyncio
+import base64
 import json
+import re
 import sys
+from datetime import timedelta
 from pathlib import Path
 
+from google.protobuf import json_format
+from temporalio.api.operatorservice import v1 as operator_messages
+from temporalio.api.workflowservice import v1 as workflow_messages
 from temporalio.client import Client, TLSConfig
+from temporalio.service import RPCError
+
+
+async def call_rpc(client: Client, rpc: str, fields: bytes) -> object:
+    is_operator = hasattr(operator_messages, f"{rpc}Request")
+    request = getattr(operator_messages if is_operator else workflow_messages, f"{rpc}Request")()
+    if hasattr(request, "namespace"):
+        request.namespace = client.namespace
+    json_format.Parse(fields, request)
+    service = client.operator_service if is_operator else client.workflow_service
+    method = getattr(service, re.sub(r"(?<=.)([A-Z])", r"_\1", rpc).lower())
+    is_long_poll = rpc.startswith("Poll") or rpc in ("GetWorkflowExecutionHistory", "ExecuteMultiOperation")
+    return json_format.MessageToDict(await method(request, timeout=timedelta(seconds=70 if is_long_poll else 10)))
 
 
 async def call(client: Client, task_queue: str, method: str, workflow_id: str, argument: str) -> object:
@@ -24,6 +43,8 @@ async def call(client: Client, task_queue: str, method: str, workflow_id: str, a
             return await handle.query("state")
         case "result":
             return await handle.result()
+        case "rpc":
+            return await call_rpc(client, workflow_id, base64.b64decode(argument))
         case _:
             raise ValueError(f"unknown method {method}")
     return None
@@ -38,7 +59,7 @@ async def main(address: str, certificates: str, task_queue: str) -> None:
         try:
             response = {"value": await call(Client(connection, namespace=namespace), task_queue, method, workflow_id, argument)}
         except Exception as error:  # noqa: BLE001 - the trial counts every error
-            response = {"error": repr(error)}
+            response = {"error": repr(error), "code": error.status.name if isinstance(error, RPCError) else None}
         print(json.dumps({"number": number, **response}), flush=True)
 
     async with asyncio.TaskGroup() as calls:

@@ -6,7 +6,7 @@ use super::read::LedgerRow;
 
 type Column = (&'static str, fn(&LedgerRow) -> String);
 
-const COLUMNS: [Column; 16] = [
+const COLUMNS: [Column; 18] = [
     ("operation_id", |row| row.operation_id.clone()),
     ("workflow_id", |row| row.workflow_id.clone()),
     ("run_id", |row| row.run_id.clone()),
@@ -30,6 +30,12 @@ const COLUMNS: [Column; 16] = [
     }),
     ("side_effect", |row| {
         row.side_effect.clone().unwrap_or_default()
+    }),
+    ("contents_cluster", |row| {
+        (row.contents.as_ref()).map_or_else(String::new, |kept| kept.cluster.clone())
+    }),
+    ("contents_copy_id", |row| {
+        (row.contents.as_ref()).map_or_else(String::new, |kept| kept.copy_id.clone())
     }),
 ];
 

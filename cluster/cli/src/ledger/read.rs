@@ -51,6 +51,13 @@ pub(super) struct Coverage {
     wire_state: CoverageState,
 }
 
+/// A replaced copy of a run, which `meridian replaced show` prints.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Contents {
+    pub cluster: String,
+    pub copy_id: String,
+}
+
 /// One event of the losing side.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct LedgerRow {
@@ -67,6 +74,8 @@ pub(super) struct LedgerRow {
     pub identity: String,
     pub disposition: String,
     pub detail: String,
+    /// Where the payloads of an unconfirmed write are kept.
+    pub contents: Option<Contents>,
     pub reapplied_run_id: Option<String>,
     pub reapplied_event_id: Option<i64>,
     pub side_effect: Option<String>,
@@ -249,6 +258,10 @@ impl From<LedgerCoverage> for Coverage {
 impl From<LedgerEntry> for LedgerRow {
     fn from(entry: LedgerEntry) -> Self {
         let (disposition, effect) = (entry.disposition(), entry.side_effect());
+        let contents = (!entry.copy_id.is_empty()).then(|| Contents {
+            cluster: entry.recorder.clone(),
+            copy_id: entry.copy_id.clone(),
+        });
         Self {
             event_type: enum_name(entry.event_type().as_str_name(), "EVENT_TYPE_"),
             is_write: replication_ndc::ledger::is_write(entry.event_type()),
@@ -265,6 +278,7 @@ impl From<LedgerEntry> for LedgerRow {
             identity: entry.identity,
             disposition: enum_name(disposition.as_str_name(), "DISPOSITION_"),
             detail: entry.detail,
+            contents,
             reapplied_run_id: Some(entry.reapplied_run_id).filter(|id| !id.is_empty()),
             reapplied_event_id: Some(entry.reapplied_event_id).filter(|id| *id != 0),
             side_effect: (effect != SideEffect::Unspecified)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster_runtime::terminal::shell_option;
 use proto_failover::meridian::failover::v1::{Disposition, SideEffect};
 use proto_messages::temporal::api::enums::v1::EventType;
 use serde::Serialize;
@@ -151,6 +152,7 @@ impl LedgerReport {
         };
         let header = ["workflow id", "event", "type", "name or id", "disposition"];
         lines.extend(section(title, &header, listed.map(cells).collect(), limit));
+        lines.extend(self.unconfirmed_lines(limit));
         lines.extend(self.activity_lines(limit));
         let calls = self.repeated_calls.iter();
         let calls = calls.map(|call| {
@@ -201,6 +203,31 @@ impl LedgerReport {
         !self.failovers.is_empty()
             && self.other_target.is_none()
             && self.failovers.iter().all(|coverage| coverage.is_lossless)
+    }
+
+    /// The discarded writes, with the copies that have their payloads.
+    fn unconfirmed_lines(&self, limit: usize) -> Vec<String> {
+        let rows = self.entries.iter().filter_map(|row| {
+            let kept = row.contents.as_ref()?;
+            Some(vec![
+                row.workflow_id.clone(),
+                row.event_id.to_string(),
+                row.event_type.clone(),
+                kept.cluster.clone(),
+                kept.copy_id.clone(),
+            ])
+        });
+        let title = "unconfirmed writes, which had no effect";
+        let header = ["workflow id", "event", "type", "kept in", "copy"];
+        let mut lines = section(title, &header, rows.collect(), limit);
+        if !lines.is_empty() {
+            lines.push(format!(
+                " Most callers have repeated theirs. To read one, run `meridian replaced show {} --id COPY` \
+                 at the cluster that keeps it",
+                shell_option("-n", &self.namespace)
+            ));
+        }
+        lines
     }
 
     /// The server cannot know whether an unfinished workflow task ran local activities, so those

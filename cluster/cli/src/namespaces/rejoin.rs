@@ -66,6 +66,7 @@ struct Totals {
     delivered_again: usize,
     perhaps_delivered_again: usize,
     side_branch_only: i64,
+    unconfirmed: i64,
     /// Events that have no place in a history yet, and so no fate.
     buffered: usize,
 }
@@ -151,15 +152,16 @@ async fn of_workflow(
         }
     }
     runs.sort_by_key(|run| run.order());
-    let current = winner.run_after_claim(&workflow_id, "", &runs).await?;
+    let current = winner.run(&workflow_id, "").await?;
     let mut receiver = Receiver::of(current.as_ref());
     let mut planned = Vec::new();
     for run in &runs {
-        let there = winner
-            .run_after_claim(&workflow_id, &run.run_id, &runs)
-            .await?;
+        let there = winner.run(&workflow_id, &run.run_id).await?;
         for lacking in rejoin::lacking(run, there.as_ref(), current.as_ref()) {
             planned.push(match lacking.loses {
+                _ if winner.discards(&lacking) => {
+                    Planned::unconfirmed(run, &lacking, &winner.cluster)
+                }
                 true => {
                     let events = loser.events(run, &lacking).await?;
                     Planned::lost(run, &lacking, &winner.cluster, &events, &mut receiver)
@@ -184,6 +186,7 @@ impl Totals {
             delivered_again: of_fate(Fate::DeliveredAgain),
             perhaps_delivered_again: of_fate(Fate::PerhapsDeliveredAgain),
             side_branch_only: runs.iter().map(|run| run.side_branch_only).sum(),
+            unconfirmed: runs.iter().map(|run| run.unconfirmed).sum(),
             buffered: runs.iter().map(|run| run.buffered).sum(),
         }
     }
@@ -212,6 +215,12 @@ fn text(plan: &Plan) -> Vec<String> {
             totals.kept, totals.delivered_again, totals.side_branch_only
         ),
     ];
+    if totals.unconfirmed > 0 {
+        lines.push(format!(
+            "  discards  {} events that {winner} had not confirmed when it took over, and that no caller has seen",
+            totals.unconfirmed
+        ));
+    }
     for (count, what) in [
         (
             totals.perhaps_delivered_again,

@@ -230,6 +230,9 @@ fn totals(entries: &[LedgerEntry], is_whole: bool) -> Markup {
         figure("Superseded", "The workflow went on without them", &|e| {
             is_write(e.event_type()) && e.disposition() == Disposition::Superseded
         }),
+        figure("Unconfirmed", "No caller saw them succeed", &|e| {
+            e.disposition() == Disposition::Unconfirmed
+        }),
         figure("Kept or reapplied", "In the surviving history", &|e| {
             is_write(e.event_type())
                 && matches!(e.disposition(), Disposition::Kept | Disposition::Reapplied)
@@ -240,7 +243,7 @@ fn totals(entries: &[LedgerEntry], is_whole: bool) -> Markup {
 pub(crate) fn disposition(entry: &LedgerEntry) -> Markup {
     let tone = match entry.disposition() {
         Disposition::Kept | Disposition::Reapplied => Tone::Good,
-        Disposition::Superseded => Tone::Neutral,
+        Disposition::Superseded | Disposition::Unconfirmed => Tone::Neutral,
         Disposition::Discarded => Tone::Bad,
         Disposition::Pending => Tone::Busy,
         Disposition::Unspecified => Tone::Unknown,

@@ -43,7 +43,6 @@ pub use self::{
     },
     rule::{Condition, Rule},
     state::{Activities, ActivityInfo, Armed, Pause},
-    sync::ClaimActivity,
     timeout::FireTimeoutsAfterOutage,
     worker_check::TimeOutLostAttempt,
 };

@@ -16,6 +16,7 @@ use proto_messages::temporal::{
     server::api::persistence::v1::WorkflowMutableState,
 };
 
+pub use self::apply::successor_of;
 pub use self::terminate::Terminate;
 pub(crate) use self::{
     continue_as_new::continue_by_server,

@@ -15,7 +15,7 @@ use proto_messages::temporal::{
 
 pub(crate) use self::attach::record_updated;
 pub use self::{
-    attach::Attach,
+    attach::{Attach, attached_key},
     options::UpdateWorkflowOptions,
     pause_requests::PauseRequest,
     request::{Signal, SignalWithStart},

@@ -17,6 +17,7 @@ impl ServeHere for DeleteWorkflowExecutionRequest {
             namespace_id: namespace.id.to_string(),
             execution: self.execution,
             local_copy_only: true,
+            gateway_attempt: None,
         };
         host.history.delete_workflow_execution(wanted).await?;
         Ok(DeleteWorkflowExecutionResponse::default())

@@ -60,6 +60,8 @@ impl ServeHere for GetNamespaceRequest {
             setting_stamps: namespace.setting_stamps_message(),
             suspect_versions: namespace.suspect_versions.to_wire(),
             rewind_version: Some(namespace.rewind_version.get()),
+            fenced_versions: namespace.fences.to_wire(),
+            receipts: namespace.receipts.to_wire(),
         })
     }
 }

@@ -23,9 +23,6 @@ use tonic::{Code, Status};
 use super::rpc::Ended;
 use crate::frontend::Host;
 
-/// Longer than a write waits for its confirmation. A write that is cancelled earlier would not stall
-/// its shard, and unconfirmed writes would pile up.
-const STANDBY_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 impl Host {
@@ -79,8 +76,8 @@ impl Host {
         let is_active = tokio::select! {
             biased;
             version = their_version => version <= namespace.failover_version,
-            () = self.continues_without(namespace, standby) => true,
-            () = sleep(STANDBY_TIMEOUT) => false,
+            () = self.registry.until_alone(namespace) => true,
+            () = sleep(namespace.without_standby().version_check()) => false,
         };
         if is_active {
             return Ok(());
@@ -90,22 +87,6 @@ impl Host {
              still active in this cluster. The request may have taken effect; retry it",
             namespace.name
         )))
-    }
-
-    /// Returns once this cluster no longer waits for `standby` under the same failover version.
-    async fn continues_without(&self, namespace: &Namespace, standby: &ClusterName) {
-        let mut changes = self.registry.watch();
-        let is_alone = || {
-            self.registry.by_id(&namespace.id).is_some_and(|now| {
-                now.failover_version == namespace.failover_version
-                    && now.confirming_standby() != Some(standby)
-            })
-        };
-        while !is_alone() {
-            if changes.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
     }
 }
 

@@ -91,7 +91,7 @@ impl Host {
         rpc: &mut dyn ErasedCall,
         mut namespace: Arc<Namespace>,
     ) -> Result<ErasedAnswer, Status> {
-        rpc.identify(&self.ids);
+        rpc.identify(&|| self.ids.for_call(&incoming.headers));
         let row = rpc.row();
         let retry_until = Instant::now() + left(incoming.deadline).unwrap_or(RETRY_FOR);
         let retry_until = retry_until - RESERVE;
@@ -342,10 +342,15 @@ impl Host {
             let result = forward.await;
             self.metrics.forwarded(operation, cluster.as_str(), &result);
             result.map_err(|error| {
-                status::unavailable_if_disconnected(
+                let is_unsent = status::is_connect_failure(&error);
+                let error = status::unavailable_if_disconnected(
                     error,
                     format_args!("the active cluster {cluster}"),
-                )
+                );
+                if is_unsent {
+                    return status::not_sent(error.message());
+                }
+                error
             })
         };
         let mut forward = std::pin::pin!(forward);

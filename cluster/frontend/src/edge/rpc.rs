@@ -4,14 +4,14 @@ use std::{any::Any, future::Future, sync::Arc};
 
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer, nexus::Remote};
 use futures::{FutureExt, future::BoxFuture};
-use namespaces::Namespace;
+use namespaces::{Manager, Namespace};
 use proto_messages::Wire;
 use proto_rpcs::{Fence, LongPoll, Priority};
 use proto_services::{Caller, Rpc};
 use tonic::{Request, Status, codec::CompressionEncoding, metadata::MetadataMap};
 
 use super::call::Call;
-use crate::frontend::{Host, Ids};
+use crate::frontend::{Host, NewId};
 
 /// Serving of an RPC that is not on the path of calls on a namespace: it is about the cluster, or a namespace's record.
 #[diagnostic::on_unimplemented(
@@ -43,6 +43,27 @@ pub(crate) trait ServeHere: Rpc {
     fn serve(self, host: &Host) -> impl Future<Output = Result<Self::Answer, Status>> + Send;
 }
 
+/// Serving of an RPC that changes a namespace's record in this cluster.
+pub(crate) trait ChangeHere: Rpc {
+    /// Validates and answers. `manager` applies the change once, even if a gateway repeats the call.
+    fn change(
+        self,
+        host: &Host,
+        manager: &Manager,
+    ) -> impl Future<Output = Result<Self::Answer, Status>> + Send;
+}
+
+impl<R: ChangeHere> ServeHere for R {
+    async fn serve_for(self, host: &Host, caller: Request<()>) -> Result<Self::Answer, Status> {
+        self.change(host, &host.manager_for(caller.metadata()))
+            .await
+    }
+
+    async fn serve(self, host: &Host) -> Result<Self::Answer, Status> {
+        self.change(host, &host.manager).await
+    }
+}
+
 /// Serving of an RPC that is about a namespace.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has a row in the table of RPCs that says served, and nothing serves it",
@@ -58,7 +79,7 @@ pub(crate) trait Serve: Rpc {
 
     /// Chooses ids that the caller left out, once for all attempts: one that was made before its namespace moved may have
     /// had its effect, and the next has to be known as the same.
-    fn identify(&mut self, _ids: &Ids) {}
+    fn identify(&mut self, _new_id: NewId<'_>) {}
 
     /// Makes a poll that waits here end soon, because its namespace has become active elsewhere.
     fn end_poll(&self, _host: &Host, _call: &Call) -> impl Future<Output = ()> + Send {
@@ -145,7 +166,7 @@ pub(crate) trait ErasedCall: Send + Sync {
     fn is_long(&self) -> bool;
 
     /// Chooses ids that the caller left out.
-    fn identify(&mut self, ids: &Ids);
+    fn identify(&mut self, new_id: NewId<'_>);
 
     /// Serves it here. What may be attempted again is served as a copy.
     fn serve<'a>(
@@ -260,8 +281,8 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
         self.0.is_long()
     }
 
-    fn identify(&mut self, ids: &Ids) {
-        self.0.identify(ids);
+    fn identify(&mut self, new_id: NewId<'_>) {
+        self.0.identify(new_id);
     }
 
     fn serve<'a>(

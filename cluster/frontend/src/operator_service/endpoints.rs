@@ -2,41 +2,58 @@
 
 use bytes::Bytes;
 use cluster_rpc::status;
+use namespaces::Manager;
 use namespaces::rules::{Endpoint, EndpointChange, Endpoints};
 use proto_ids::Timestamp;
 use proto_messages::{
     temporal::api::{nexus::v1 as nexus, operatorservice::v1 as api},
     time,
 };
-use tonic::Status;
+use tonic::{Request, Status};
 
 use crate::{
-    edge::ServeHere,
+    edge::{ChangeHere, ServeHere},
     frontend::Host,
     limits::{self, Limits},
     refusal, validate,
 };
 
 impl ServeHere for api::CreateNexusEndpointRequest {
-    async fn serve(self, host: &Host) -> Result<api::CreateNexusEndpointResponse, Status> {
+    async fn serve_for(self, host: &Host, caller: Request<()>) -> Result<Self::Answer, Status> {
         let wanted = EndpointChange::Create(checked(host, self.spec)?);
-        let endpoint = change(host, &host.manager.new_endpoint_id(), wanted).await?;
+        let (manager, id) = (
+            host.manager_for(caller.metadata()),
+            host.ids.for_call(caller.metadata()),
+        );
+        let endpoint = change(&manager, &id, wanted).await?;
         Ok(api::CreateNexusEndpointResponse { endpoint })
+    }
+
+    async fn serve(self, host: &Host) -> Result<Self::Answer, Status> {
+        self.serve_for(host, Request::new(())).await
     }
 }
 
-impl ServeHere for api::UpdateNexusEndpointRequest {
-    async fn serve(self, host: &Host) -> Result<api::UpdateNexusEndpointResponse, Status> {
+impl ChangeHere for api::UpdateNexusEndpointRequest {
+    async fn change(
+        self,
+        host: &Host,
+        manager: &Manager,
+    ) -> Result<api::UpdateNexusEndpointResponse, Status> {
         let wanted = EndpointChange::Update(self.version, checked(host, self.spec)?);
-        let endpoint = change(host, &self.id, wanted).await?;
+        let endpoint = change(manager, &self.id, wanted).await?;
         Ok(api::UpdateNexusEndpointResponse { endpoint })
     }
 }
 
-impl ServeHere for api::DeleteNexusEndpointRequest {
-    async fn serve(self, host: &Host) -> Result<api::DeleteNexusEndpointResponse, Status> {
+impl ChangeHere for api::DeleteNexusEndpointRequest {
+    async fn change(
+        self,
+        _: &Host,
+        manager: &Manager,
+    ) -> Result<api::DeleteNexusEndpointResponse, Status> {
         validate::endpoint_id(&self.id, Some(self.version))?;
-        change(host, &self.id, EndpointChange::Delete(self.version)).await?;
+        change(manager, &self.id, EndpointChange::Delete(self.version)).await?;
         Ok(api::DeleteNexusEndpointResponse {})
     }
 }
@@ -105,11 +122,11 @@ async fn stored(host: &Host) -> Result<Endpoints, Status> {
 
 /// The endpoint as this change has left it.
 async fn change(
-    host: &Host,
+    manager: &Manager,
     id: &str,
     wanted: EndpointChange,
 ) -> Result<Option<nexus::Endpoint>, Status> {
-    let written = host.manager.change_endpoint(id, &wanted).await;
+    let written = manager.change_endpoint(id, &wanted).await;
     let written = written.map_err(refusal::of_change)?;
     Ok(written.all().get(id).map(public))
 }

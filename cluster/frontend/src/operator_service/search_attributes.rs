@@ -4,6 +4,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use cluster_rpc::status;
+use namespaces::Manager;
 use namespaces::{
     Namespace, Refusal,
     rules::{self, Update},
@@ -21,10 +22,19 @@ use proto_messages::{
 };
 use tonic::Status;
 
-use crate::{attributes, edge::ServeHere, frontend::Host, refusal, validate};
+use crate::{
+    attributes,
+    edge::{ChangeHere, ServeHere},
+    frontend::Host,
+    refusal, validate,
+};
 
-impl ServeHere for AddSearchAttributesRequest {
-    async fn serve(self, host: &Host) -> Result<AddSearchAttributesResponse, Status> {
+impl ChangeHere for AddSearchAttributesRequest {
+    async fn change(
+        self,
+        host: &Host,
+        manager: &Manager,
+    ) -> Result<AddSearchAttributesResponse, Status> {
         if self.search_attributes.is_empty() {
             return Err(not_set());
         }
@@ -39,7 +49,7 @@ impl ServeHere for AddSearchAttributesRequest {
             false => CUSTOM.iter().filter(|(_, of)| *of == kind).count(),
         };
         let named = rules::add_search_attributes(there, &wanted, field_count);
-        match change(host, &namespace, named).await {
+        match change(manager, &namespace, named).await {
             Ok(()) => Ok(AddSearchAttributesResponse {}),
             // Somebody else took the field since it was read.
             Err(Refusal::Invalid(text)) if text == rules::ALLOCATED => Err(status::unavailable(
@@ -50,15 +60,19 @@ impl ServeHere for AddSearchAttributesRequest {
     }
 }
 
-impl ServeHere for RemoveSearchAttributesRequest {
-    async fn serve(self, host: &Host) -> Result<RemoveSearchAttributesResponse, Status> {
+impl ChangeHere for RemoveSearchAttributesRequest {
+    async fn change(
+        self,
+        host: &Host,
+        manager: &Manager,
+    ) -> Result<RemoveSearchAttributesResponse, Status> {
         if self.search_attributes.is_empty() {
             return Err(not_set());
         }
         let namespace = stored(host, &self.namespace).await?;
         let there = &namespace.custom_search_attribute_aliases;
         let freed = rules::remove_search_attributes(there, &self.search_attributes);
-        let changed = change(host, &namespace, freed).await;
+        let changed = change(manager, &namespace, freed).await;
         changed.map_err(refusal::of_change)?;
         Ok(RemoveSearchAttributesResponse {})
     }
@@ -87,7 +101,7 @@ pub(crate) async fn stored(host: &Host, name: &str) -> Result<Arc<Namespace>, St
 
 /// Names fields, and takes names away.
 async fn change(
-    host: &Host,
+    manager: &Manager,
     namespace: &Namespace,
     decided: Result<HashMap<String, String>, Refusal>,
 ) -> Result<(), Refusal> {
@@ -95,7 +109,10 @@ async fn change(
         Ok(aliases) if !aliases.is_empty() => aliases,
         // The request may repeat an unconfirmed one, whose change it has found.
         unchanged => {
-            host.manager.confirm(namespace).await?;
+            if manager.changed_by_call().await?.is_some() {
+                return Ok(());
+            }
+            manager.confirm(namespace).await?;
             return unchanged.map(drop);
         }
     };
@@ -106,7 +123,7 @@ async fn change(
         }),
         ..Default::default()
     };
-    host.manager.update(&namespace.name, wanted).await?;
+    manager.update(&namespace.name, wanted).await?;
     Ok(())
 }
 

@@ -62,7 +62,24 @@ impl Serve for StartBatchOperationRequest {
         let limits = host.limits(call.namespace.name.as_str());
         validate::batch(&mut self, limits)?;
         let identity = self.operation.as_ref().map_or("", identity).to_owned();
-        let request = admit(host, &call.namespace, self, identity).await?;
+        // The job of an earlier attempt counts against the limit. The start recognizes its request id.
+        let attempt = call.gateway_attempt();
+        let describe = DescribeBatchOperationRequest {
+            namespace: self.namespace.clone(),
+            job_id: self.job_id.clone(),
+        };
+        let is_started = attempt.is_some_and(|attempt| attempt.is_repeat)
+            && describe.serve(host, call).await.is_ok();
+        if !is_started {
+            admit(host, &call.namespace, &self).await?;
+        }
+        let request_id = host.ids.for_call(&call.headers);
+        let request = history::StartWorkflowExecutionRequest {
+            namespace_id: call.namespace_id(),
+            request: Some(start(self, batch::DIVISION, identity, request_id)),
+            gateway_attempt: attempt,
+            ..Default::default()
+        };
         let started = host.history.start_workflow_execution(call.onward(request));
         started.await?;
         Ok(StartBatchOperationResponse {})
@@ -82,19 +99,28 @@ impl ServeHere for StartAdminBatchOperationRequest {
             executions: self.executions,
             ..Default::default()
         };
-        let request = admit(host, &namespace, job, self.identity).await?;
+        admit(host, &namespace, &job).await?;
+        let request = history::StartWorkflowExecutionRequest {
+            namespace_id: namespace.id.to_string(),
+            request: Some(start(
+                job,
+                batch::ADMIN_DIVISION,
+                self.identity,
+                host.ids.make(),
+            )),
+            ..Default::default()
+        };
         host.history.start_workflow_execution(request).await?;
         Ok(StartAdminBatchOperationResponse {})
     }
 }
 
-/// The start of a job, if its query can be read and there is room for it. Jobs of the admin service are counted apart.
+/// Fails unless the job's query can be read and there is room for it. Jobs of the admin service are counted apart.
 async fn admit(
     host: &Host,
     namespace: &Namespace,
-    job: StartBatchOperationRequest,
-    identity: String,
-) -> Result<history::StartWorkflowExecutionRequest, Status> {
+    job: &StartBatchOperationRequest,
+) -> Result<(), Status> {
     let (division, most, kind) = match job.operation {
         Some(_) => (batch::DIVISION, &limits::BATCHES, "batch"),
         None => (batch::ADMIN_DIVISION, &limits::ADMIN_BATCHES, "admin batch"),
@@ -119,11 +145,7 @@ async fn admit(
             format!("Max concurrent {kind} operations is reached"),
         ));
     }
-    Ok(history::StartWorkflowExecutionRequest {
-        namespace_id: namespace.id.to_string(),
-        request: Some(start(job, division, identity, host.ids.make())),
-        ..Default::default()
-    })
+    Ok(())
 }
 
 /// Refuses the call where the API is switched off.

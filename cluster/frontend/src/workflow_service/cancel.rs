@@ -28,7 +28,7 @@ impl Serve for RequestCancelWorkflowExecutionRequest {
         validate::length("Reason", &self.reason, limits)?;
         validate::links(&self.links, limits)?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         let request = history::RequestCancelWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),

@@ -24,6 +24,7 @@ impl Serve for DeleteWorkflowExecutionRequest {
         validate::execution(self.workflow_execution.as_ref(), limits)?;
         let request = history::DeleteWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             execution: self.workflow_execution,
             ..Default::default()
         };

@@ -18,7 +18,7 @@ use super::{start, update};
 use crate::{
     callback_access,
     edge::{Call, Serve},
-    frontend::{Host, Ids},
+    frontend::{Host, NewId},
     limits::Limits,
     validate::{self, Checked},
 };
@@ -110,13 +110,13 @@ fn same_namespace(namespace: &mut String, limits: Limits<'_>) -> Checked {
 }
 
 impl Serve for ExecuteMultiOperationRequest {
-    fn identify(&mut self, ids: &Ids) {
+    fn identify(&mut self, new_id: NewId<'_>) {
         for operation in &mut self.operations {
             match &mut operation.operation {
                 Some(Of::StartWorkflow(start)) if start.request_id.is_empty() => {
-                    start.request_id = ids.make();
+                    start.request_id = new_id();
                 }
-                Some(Of::UpdateWorkflow(update)) => update::identify(update, ids),
+                Some(Of::UpdateWorkflow(update)) => update::identify(update, new_id),
                 _ => {}
             }
         }

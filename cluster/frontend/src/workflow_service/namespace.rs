@@ -23,7 +23,12 @@ use proto_rpcs::capability;
 use proto_services::Rpc;
 use tonic::{Request, Status};
 
-use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate};
+use crate::{
+    archive,
+    edge::{ChangeHere, ServeHere},
+    frontend::Host,
+    limits, refusal, validate,
+};
 
 /// Namespaces of a page, and the default.
 const PAGE: i32 = 100;
@@ -150,14 +155,15 @@ impl ServeHere for ListNamespacesRequest {
     }
 }
 
-impl ServeHere for DeprecateNamespaceRequest {
-    async fn serve(self, host: &Host) -> Result<DeprecateNamespaceResponse, Status> {
+impl ChangeHere for DeprecateNamespaceRequest {
+    async fn change(
+        self,
+        host: &Host,
+        manager: &Manager,
+    ) -> Result<DeprecateNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
         let name = self.namespace.into();
-        host.manager
-            .deprecate(&name)
-            .await
-            .map_err(refusal::of_change)?;
+        manager.deprecate(&name).await.map_err(refusal::of_change)?;
         Ok(DeprecateNamespaceResponse {})
     }
 }

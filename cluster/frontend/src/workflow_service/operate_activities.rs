@@ -20,7 +20,7 @@ use tonic::Status;
 
 use crate::{
     edge::{Call, Serve},
-    frontend::{Host, Ids},
+    frontend::{Host, NewId},
     validate,
 };
 
@@ -38,6 +38,7 @@ async fn operate(
     validate::length("RequestId", &request_id, limits)?;
     let request = OperateActivitiesRequest {
         namespace_id: call.namespace_id(),
+        gateway_attempt: call.gateway_attempt(),
         execution: Some(execution),
         operation: Some(operation),
         request_id,
@@ -145,11 +146,11 @@ async fn update_options(
 
 /// Gives a request to a standalone activity an id, so that the server's own retries apply it once.
 /// The activities of a workflow ignore the id.
-fn identify_standalone(workflow_id: &str, request_id: &mut String, ids: &Ids) {
+fn identify_standalone(workflow_id: &str, request_id: &mut String, new_id: NewId<'_>) {
     if !workflow_id.is_empty() {
         request_id.clear();
     } else if request_id.is_empty() {
-        *request_id = ids.make();
+        *request_id = new_id();
     }
 }
 
@@ -212,9 +213,9 @@ impl Serve for PauseActivityExecutionRequest {
         Ok(PauseActivityExecutionResponse {})
     }
 
-    fn identify(&mut self, ids: &Ids) {
+    fn identify(&mut self, new_id: NewId<'_>) {
         if self.request_id.is_empty() {
-            self.request_id = ids.make();
+            self.request_id = new_id();
         }
     }
 }
@@ -254,8 +255,8 @@ impl Serve for UnpauseActivityExecutionRequest {
         Ok(UnpauseActivityExecutionResponse {})
     }
 
-    fn identify(&mut self, ids: &Ids) {
-        identify_standalone(&self.workflow_id, &mut self.request_id, ids);
+    fn identify(&mut self, new_id: NewId<'_>) {
+        identify_standalone(&self.workflow_id, &mut self.request_id, new_id);
     }
 }
 
@@ -296,8 +297,8 @@ impl Serve for ResetActivityExecutionRequest {
         Ok(ResetActivityExecutionResponse {})
     }
 
-    fn identify(&mut self, ids: &Ids) {
-        identify_standalone(&self.workflow_id, &mut self.request_id, ids);
+    fn identify(&mut self, new_id: NewId<'_>) {
+        identify_standalone(&self.workflow_id, &mut self.request_id, new_id);
     }
 }
 
@@ -330,7 +331,7 @@ impl Serve for UpdateActivityExecutionOptionsRequest {
         })
     }
 
-    fn identify(&mut self, ids: &Ids) {
-        identify_standalone(&self.workflow_id, &mut self.request_id, ids);
+    fn identify(&mut self, new_id: NewId<'_>) {
+        identify_standalone(&self.workflow_id, &mut self.request_id, new_id);
     }
 }

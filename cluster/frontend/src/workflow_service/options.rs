@@ -38,6 +38,7 @@ impl Serve for UpdateWorkflowExecutionOptionsRequest {
         }
         let request = history::UpdateWorkflowExecutionOptionsRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history

@@ -36,6 +36,7 @@ impl Serve for PauseWorkflowExecutionRequest {
         check(&self.reason, &self.request_id, &self.identity, limits)?;
         let request = history::PauseWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history
@@ -57,6 +58,7 @@ impl Serve for UnpauseWorkflowExecutionRequest {
         check(&self.reason, &self.request_id, &self.identity, limits)?;
         let request = history::UnpauseWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history

@@ -27,10 +27,11 @@ impl Serve for ResetWorkflowExecutionRequest {
         validate::length("Reason", &self.reason, limits)?;
         validate::after_reset(&mut self.post_reset_operations, limits)?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         let request = history::ResetWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history

@@ -74,6 +74,7 @@ impl Serve for RespondActivityTaskCompletedRequest {
         }
         let request = history::RespondActivityTaskCompletedRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history
@@ -126,6 +127,7 @@ pub(super) async fn failed(
     }
     let request = history::RespondActivityTaskFailedRequest {
         namespace_id: call.namespace_id(),
+        gateway_attempt: call.gateway_attempt(),
         request: Some(request),
     };
     host.history
@@ -153,6 +155,7 @@ impl Serve for RespondActivityTaskCanceledRequest {
         }
         let request = history::RespondActivityTaskCanceledRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
         };
         host.history
@@ -178,6 +181,7 @@ async fn fail(
     };
     let request = history::RespondActivityTaskFailedRequest {
         namespace_id: call.namespace_id(),
+        gateway_attempt: call.gateway_attempt(),
         request: Some(request),
     };
     host.history

@@ -64,12 +64,13 @@ impl Serve for CreateScheduleRequest {
         }
         validate::listed_with(&mut self.memo, &mut self.search_attributes, aliases, limits)?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         let taken = format!("schedule {:?} is already registered", self.schedule_id);
         let request = history::StartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
             request: Some(start(self, schedule)),
+            gateway_attempt: call.gateway_attempt(),
             ..Default::default()
         };
         host.history
@@ -176,10 +177,11 @@ impl Serve for UpdateScheduleRequest {
             self.search_attributes.get_or_insert_default();
         }
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         let request = history::UpdateScheduleRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             execution: execution(&self.schedule_id),
             request: Some(self),
         };
@@ -199,10 +201,11 @@ impl Serve for PatchScheduleRequest {
         };
         validate::schedule_patch(patch, limits)?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         let request = history::PatchScheduleRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             execution: execution(&self.schedule_id),
             request: Some(self),
         };
@@ -218,6 +221,7 @@ impl Serve for DeleteScheduleRequest {
         validate::length("Identity", &self.identity, limits)?;
         let request = history::TerminateWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(TerminateWorkflowExecutionRequest {
                 namespace: self.namespace,
                 workflow_execution: execution(&self.schedule_id),

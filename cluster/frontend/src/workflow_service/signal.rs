@@ -29,7 +29,7 @@ impl Serve for SignalWorkflowExecutionRequest {
         validate::blob(self.header.as_ref(), limits)?;
         validate::links(&self.links, limits)?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         let request = history::SignalWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),

@@ -74,7 +74,7 @@ impl Serve for SignalWithStartWorkflowExecutionRequest {
         let limits = host.limits(call.namespace.name.as_str());
         check(&mut self, limits, aliases)?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         if self.versioning_override.is_some() {
             super::deployments::check_available(host, call)?;

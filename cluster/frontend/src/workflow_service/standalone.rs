@@ -22,16 +22,16 @@ use tonic::Status;
 use crate::{
     callback_access,
     edge::{Call, Serve},
-    frontend::{Host, Ids},
+    frontend::{Host, NewId},
     validate,
 };
 
 /// Gives a request without a request id one.
 macro_rules! identified {
     () => {
-        fn identify(&mut self, ids: &Ids) {
+        fn identify(&mut self, new_id: NewId<'_>) {
             if self.request_id.is_empty() {
-                self.request_id = ids.make();
+                self.request_id = new_id();
             }
         }
     };
@@ -186,6 +186,7 @@ macro_rules! ending {
                 validate::standalone_end(&self.request_id, &self.identity, &self.reason, limits)?;
                 let request = history::EndActivityExecutionRequest {
                     namespace_id: call.namespace_id(),
+                    gateway_attempt: call.gateway_attempt(),
                     execution: Some(run),
                     terminates: $terminates,
                     reason: self.reason,
@@ -212,6 +213,7 @@ impl Serve for DeleteActivityExecutionRequest {
         let limits = host.limits(call.namespace.name.as_str());
         let request = history::DeleteWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             execution: Some(validate::standalone_run(
                 &self.activity_id,
                 self.run_id,

@@ -20,7 +20,7 @@ use tonic::Status;
 use super::standalone::identified;
 use crate::{
     edge::{Call, Serve},
-    frontend::{Host, Ids},
+    frontend::{Host, NewId},
     refusal, validate,
 };
 
@@ -45,6 +45,7 @@ impl Serve for StartNexusOperationExecutionRequest {
             namespace_id: call.namespace_id(),
             request: Some(run),
             operation: Some(Box::new(operation)),
+            gateway_attempt: call.gateway_attempt(),
             ..Default::default()
         };
         let response = host
@@ -168,6 +169,7 @@ macro_rules! serve_end {
                 validate::standalone_end(&self.request_id, &self.identity, &self.reason, limits)?;
                 let request = history::EndStandaloneOperationRequest {
                     namespace_id: call.namespace_id(),
+                    gateway_attempt: call.gateway_attempt(),
                     execution: Some(run),
                     terminates: $terminates,
                     reason: self.reason,
@@ -190,6 +192,7 @@ impl Serve for DeleteNexusOperationExecutionRequest {
         let run = validate::standalone_operation::run(&self.operation_id, &self.run_id, limits)?;
         let request = history::DeleteWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             execution: Some(run),
             ..Default::default()
         };

@@ -102,7 +102,7 @@ impl Serve for StartWorkflowExecutionRequest {
         check(&mut self, limits, aliases)?;
         callback_access::check(host, call, &self.completion_callbacks).await?;
         if self.request_id.is_empty() {
-            self.request_id = host.ids.make();
+            self.request_id = host.ids.for_call(&call.headers);
         }
         if self.versioning_override.is_some() {
             super::deployments::check_available(host, call)?;

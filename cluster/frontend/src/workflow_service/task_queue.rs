@@ -61,7 +61,8 @@ impl Serve for UpdateTaskQueueConfigRequest {
         }
         validate::task_queue_config(&self, limits)?;
         let most = limits.get(&limits::FAIRNESS_WEIGHTS);
-        let changed = host.manager.configure_task_queue(&self, most).await;
+        let manager = host.manager_for(&call.headers);
+        let changed = manager.configure_task_queue(&self, most).await;
         let changed = changed.map_err(refusal::of_change)?;
         let config = changed.task_queue_config(&self.task_queue, self.task_queue_type);
         Ok(UpdateTaskQueueConfigResponse {

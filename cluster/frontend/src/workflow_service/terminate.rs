@@ -39,6 +39,7 @@ impl Serve for TerminateWorkflowExecutionRequest {
         }
         let request = history::TerminateWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
+            gateway_attempt: call.gateway_attempt(),
             request: Some(self),
             ..Default::default()
         };

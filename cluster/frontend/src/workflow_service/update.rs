@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 use crate::{
     callback_access,
     edge::{Call, Serve},
-    frontend::{Host, Ids},
+    frontend::{Host, NewId},
     limits::{Limits, UPDATE_CALLBACKS},
     validate,
 };
@@ -28,10 +28,10 @@ pub(super) const AGAIN: Policy =
     Policy::exponential(Duration::from_millis(50), Duration::from_secs(1)).attempts(6);
 
 /// Gives an update an id when its caller did not.
-pub(super) fn identify(request: &mut UpdateWorkflowExecutionRequest, ids: &Ids) {
+pub(super) fn identify(request: &mut UpdateWorkflowExecutionRequest, new_id: NewId<'_>) {
     let meta = request.request.as_mut().and_then(|r| r.meta.as_mut());
     if let Some(meta) = meta.filter(|m| m.update_id.is_empty()) {
-        meta.update_id = ids.make();
+        meta.update_id = new_id();
     }
 }
 
@@ -88,8 +88,8 @@ pub(super) fn check(
 }
 
 impl Serve for UpdateWorkflowExecutionRequest {
-    fn identify(&mut self, ids: &Ids) {
-        identify(self, ids);
+    fn identify(&mut self, new_id: NewId<'_>) {
+        identify(self, new_id);
     }
 
     async fn serve(

@@ -44,7 +44,8 @@ impl Serve for CreateWorkflowRuleRequest {
             )));
         }
         let (name, most) = (&call.namespace.name, limits.get(&limits::RULES));
-        let changed = host.manager.create_workflow_rule(name, &rule, most).await;
+        let manager = host.manager_for(&call.headers);
+        let changed = manager.create_workflow_rule(name, &rule, most).await;
         let changed = changed.map_err(refusal::of_change)?;
         Ok(CreateWorkflowRuleResponse {
             rule: changed.workflow_rule(&id).cloned(),
@@ -87,7 +88,8 @@ impl Serve for DeleteWorkflowRuleRequest {
             switched_on(host, call, "DeleteWorkflowRule")?,
         )?;
         let name = &call.namespace.name;
-        let deleted = host.manager.delete_workflow_rule(name, &self.rule_id).await;
+        let manager = host.manager_for(&call.headers);
+        let deleted = manager.delete_workflow_rule(name, &self.rule_id).await;
         deleted.map_err(refusal::of_change)?;
         Ok(DeleteWorkflowRuleResponse {})
     }

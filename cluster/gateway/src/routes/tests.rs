@@ -6,7 +6,7 @@ const NAMES: [&str; 2] = ["west", "east"];
 
 /// Each cluster is `up` or `down`, followed by its id, active cluster and version of `orders`, if it
 /// has the namespace. A cluster that is `unknown` has never responded.
-fn check(clusters: [&str; 2], expected: &str) {
+fn routes(clusters: [&str; 2]) -> Routes {
     let mut routes = Routes::new(&NAMES.map(str::to_owned));
     for (frontend, line) in routes.frontends.iter_mut().zip(clusters) {
         let words = Vec::from_iter(line.split(' '));
@@ -14,7 +14,6 @@ fn check(clusters: [&str; 2], expected: &str) {
             "up" => Contact::Up,
             cause => Contact::Down {
                 cause: cause.into(),
-                is_recent: true,
             },
         };
         let namespaces = words[1..].chunks(3).map(|route| NamespaceRoute {
@@ -23,6 +22,7 @@ fn check(clusters: [&str; 2], expected: &str) {
             active_cluster: route[1].into(),
             failover_version: route[2].parse().unwrap(),
             is_global: route[2] != "0",
+            recognizes_call_ids: true,
         });
         let report = ClusterRoutes {
             cluster: frontend.address.clone(),
@@ -30,7 +30,11 @@ fn check(clusters: [&str; 2], expected: &str) {
         };
         frontend.report = (line != "unknown").then(|| report.into());
     }
-    let found = match routes.target(&Subject::Name("orders".into())) {
+    routes
+}
+
+fn check(clusters: [&str; 2], expected: &str) {
+    let found = match routes(clusters).target(&Subject::Name("orders".into())) {
         Some(target) if target.is_active => NAMES[target.frontend].to_owned(),
         Some(target) => format!("through {}", NAMES[target.frontend]),
         None => "hold".to_owned(),
@@ -68,4 +72,24 @@ fn a_name_that_two_namespaces_share_has_one_route() {
     check(["up a west 0", "up b east 0"], "west");
     check(["down a west 0", "up b east 0"], "hold");
     check(["down system west 0", "up system east 0"], "hold");
+}
+
+#[test]
+fn endpoints_leave_a_cluster_that_may_be_cut_off() {
+    let agreed = routes(["up a east 2", "up a east 2"]);
+    let west = agreed.target(&Subject::Endpoints).unwrap();
+    assert_eq!(west.frontend, 0);
+    assert!(!agreed.has_moved(&Subject::Endpoints, &west));
+    let east = agreed
+        .next_target(&Subject::Endpoints, Some(&west))
+        .unwrap();
+    assert_eq!(east.frontend, 1);
+
+    let taken_over = routes(["up a west 1", "up a east 2"]);
+    assert!(taken_over.has_moved(&Subject::Endpoints, &west));
+    assert_eq!(
+        taken_over.next_target(&Subject::Endpoints, Some(&east)),
+        Some(east)
+    );
+    assert_eq!(taken_over.target(&Subject::AnyCluster), Some(west));
 }

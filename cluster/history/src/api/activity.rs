@@ -9,7 +9,7 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    Reply, Request,
+    DecisionContext, MutableState, Reply, Request,
     component::activity::{ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat},
 };
 
@@ -37,13 +37,19 @@ pub async fn heartbeat(
         engine,
         &request.namespace_id,
         &public.task_token,
+        None,
         |activity| Heartbeat {
             activity,
             details,
             identity,
         },
     );
-    Ok(match reply.await? {
+    reply.await
+}
+
+/// The other responses of this file are empty, which this one is too for their replies.
+fn heartbeat_response(reply: &Reply) -> public::RecordActivityTaskHeartbeatResponse {
+    match *reply {
         Reply::Heartbeat {
             cancel_requested,
             paused,
@@ -54,7 +60,7 @@ pub async fn heartbeat(
             activity_reset: reset,
         },
         _ => Default::default(),
-    })
+    }
 }
 
 /// RespondActivityTaskCompleted, by token or id.
@@ -68,6 +74,7 @@ pub async fn completed(
         engine,
         &request.namespace_id,
         &public.task_token,
+        request.gateway_attempt,
         |activity| CompleteActivity {
             activity,
             result,
@@ -89,6 +96,7 @@ pub async fn failed(
         engine,
         &request.namespace_id,
         &public.task_token,
+        request.gateway_attempt,
         |activity| FailActivity {
             activity,
             failure,
@@ -110,6 +118,7 @@ pub async fn canceled(
         engine,
         &request.namespace_id,
         &public.task_token,
+        request.gateway_attempt,
         |activity| CancelActivity {
             activity,
             details,
@@ -123,13 +132,13 @@ async fn respond<R: Into<Request>>(
     engine: &Engine,
     namespace_id: &str,
     task_token: &Bytes,
+    gateway_attempt: Option<internal::GatewayAttempt>,
     make_request: impl FnOnce(ActivityRef) -> R,
-) -> Result<Reply, Status> {
+) -> Result<public::RecordActivityTaskHeartbeatResponse, Status> {
     let (key, task) = token::read_task(namespace_id, task_token)?;
     let activity = token::activity_ref(&task)?;
     let request = make_request(activity.clone()).into();
-    let shard = engine.shard_of(&key).await?;
-    let updated = engine.update(&shard, &key, |ms, ctx| {
+    let decide = |ms: &mut MutableState, ctx: &DecisionContext<'_>| {
         let meant = match &activity {
             ActivityRef::Token {
                 scheduled_event_id, ..
@@ -142,10 +151,11 @@ async fn respond<R: Into<Request>>(
         }
         let attempt = meant.map(Attempt::of);
         attempts::handle(ms, ctx, request, attempt)
-    });
-    let updated = updated.await?;
-    for ended in &updated.value {
+    };
+    let done = engine.decide_once(&key, gateway_attempt, decide, heartbeat_response);
+    let done = done.await?;
+    for ended in done.applied.iter().flat_map(|(_, ended)| ended) {
         engine.attempts.count(ended);
     }
-    Ok(updated.reply)
+    Ok(done.response)
 }

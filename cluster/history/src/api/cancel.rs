@@ -17,7 +17,6 @@ pub async fn cancel(
     let public = api::required(request.request)?;
     let key = api::run_key(&request.namespace_id, public.workflow_execution.as_ref())?;
     let key = api::in_chain(key, &public.first_execution_run_id);
-    let shard = engine.shard_of(&key).await?;
     let initiated = EventId::new(request.external_initiated_event_id);
     let core_request = RequestCancel {
         reason: public.reason,
@@ -31,7 +30,7 @@ pub async fn cancel(
     };
     let chain = public.first_execution_run_id;
     let id = DedupId::Cancel(&public.request_id);
-    let decided = engine.update_once(&shard, &key, request.gateway_attempt, id, |ms, ctx| {
+    let decided = engine.take_once(&key, request.gateway_attempt, id, |ms, ctx| {
         let is_other = !chain.is_empty() && ms.start.first_run_id.as_str() != chain;
         if is_other && ms.is_running() {
             return Err(Refusal::FirstRunMismatch);

@@ -21,7 +21,7 @@ pub async fn delete(
     if request.local_copy_only && !has_relatives_elsewhere(engine, &shard, &key).await? {
         return delete_copy(engine, &shard, key).await;
     }
-    let decided = engine.update(&shard, &key, |ms, ctx| {
+    let decided = engine.change_once(&key, request.gateway_attempt, |ms, ctx| {
         let mut transition = if ms.is_running() && !ms.execution_info.zombie {
             ms.handle(
                 change::terminate("Delete workflow execution".to_owned()),
@@ -34,10 +34,9 @@ pub async fn delete(
             }
         };
         transition.tasks.extend(ms.request_deletion(ctx));
-        Ok((transition, ()))
+        Ok(transition)
     });
-    decided.await?;
-    Ok(Empty {})
+    decided.await
 }
 
 /// Removes what is here of a run, whatever it is doing and wherever its namespace is active.

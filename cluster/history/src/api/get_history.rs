@@ -1,6 +1,7 @@
-//! GetWorkflowExecutionHistory, forward and reverse. Readers come back with tokens that name run, branch
-//! and position; a reader that waits is woken by the commit of new events.
+//! GetWorkflowExecutionHistory, forward and reverse. A page token names the run, the branch and the
+//! position, and is valid in every cluster. A reader that waits is woken by the commit of new events.
 
+mod branch;
 mod reverse;
 
 pub use reverse::reverse;
@@ -16,13 +17,11 @@ use proto_messages::{
         nexus::v1::PropagatedSerializationContext,
         workflowservice::v1 as public,
     },
-    temporal::server::api::errordetails::v1::CurrentBranchChangedFailure,
 };
 use tokio::time::Instant;
 use tonic::Status;
 
 use cluster_core::{MutableState, version::BranchToken};
-use cluster_rpc::status;
 use cluster_shard::Shard;
 
 use crate::{
@@ -40,6 +39,7 @@ struct Extent {
     branch: BranchToken,
     next_event_id: EventId,
     last_version: i64,
+    repair_time: i64,
     is_open: bool,
     close_batch_first: EventId,
     nexus_context: Option<Box<PropagatedSerializationContext>>,
@@ -102,7 +102,7 @@ impl Reader<'_> {
             Some(token) => self.go_on(token, extent).await?,
             None => (first_token(&extent), extent),
         };
-        let branch = branch_of(self.shard, &extent, &token).await?;
+        let branch = branch::find(self.shard, &extent, &mut token).await?;
         let range = Range {
             from: EventId::new(token.next_event_id),
             until: EventId::new(token.end_event_id),
@@ -111,12 +111,17 @@ impl Reader<'_> {
         };
         let page = events::page(self.shard, &extent.key, &branch, range, Vec::new()).await?;
         token.next_event_id = page.next.get();
+        if let Some(last) = page.events.last() {
+            token.read_version = Some(last.version);
+        }
         let is_read = page.next >= range.until;
         let mut events = page.events;
         if is_read && (self.with_transient || !token.persisted_only) {
             events.extend(transient(self.shard, &extent.key, page.next).await?);
         }
-        let goes_on = !is_read || (extent.is_open && self.wait_until.is_some());
+        // The run may have closed since the token's end was set, with events after it.
+        let has_more = extent.is_open || range.until < extent.next_event_id;
+        let goes_on = !is_read || (has_more && self.wait_until.is_some());
         Ok(response(extent, events, goes_on.then_some(&token)))
     }
 
@@ -133,11 +138,7 @@ impl Reader<'_> {
         let extent = self
             .wait(extent, |e| !e.is_open || e.next_event_id > from)
             .await?;
-        if token.branch_token != token::branch(&extent.branch) {
-            return Err(another_branch());
-        }
-        token.end_event_id = extent.next_event_id.get();
-        token.last_event_version = extent.last_version;
+        branch::extend(self.shard, &extent, &mut token).await?;
         Ok((token, extent))
     }
 
@@ -183,35 +184,13 @@ impl Reader<'_> {
     }
 }
 
-/// The branch that a page token names. The caller may have made the token up, so it has to be one of this run's.
-async fn branch_of(
-    shard: &Shard,
-    extent: &Extent,
-    token: &HistoryToken,
-) -> Result<BranchToken, Status> {
-    let branch = token::read_branch(&token.branch_token)?;
-    if branch == extent.branch {
-        return Ok(branch);
-    }
-    let has = |ms: &MutableState| ms.versions.histories.iter().any(|h| h.branch == branch);
-    match shard.read(&extent.key, has).await {
-        Ok(true) => Ok(branch),
-        Ok(false) => Err(another_branch()),
-        Err(failed) => Err(error::status(failed.into(), &extent.key)),
-    }
-}
-
-fn another_branch() -> Status {
-    let text = "current branch and request branch doesn't match";
-    status::current_branch_changed(text, &CurrentBranchChangedFailure::default())
-}
-
 async fn extent(shard: &Shard, key: &RunKey) -> Result<Extent, Status> {
     let look = |ms: &MutableState| Extent {
         key: ms.key.clone(),
         branch: ms.versions.current().branch.clone(),
         next_event_id: ms.execution_info.next_event_id,
         last_version: ms.last_version().get(),
+        repair_time: ms.execution_info.repair_time.nanos(),
         is_open: ms.is_running(),
         close_batch_first: ms.execution_info.close_batch_first_event_id,
         nexus_context: ms.start.nexus_context.clone(),
@@ -262,6 +241,8 @@ fn first_token(extent: &Extent) -> HistoryToken {
         end_event_id: extent.next_event_id.get(),
         branch_token: token::branch(&extent.branch),
         last_event_version: extent.last_version,
+        read_version: None,
+        repair_time: extent.repair_time,
         persisted_only: true,
     }
 }

@@ -13,7 +13,7 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    Reply,
+    DecisionContext, MutableState, Reply,
     component::{
         activity::{
             OptionsChange, PauseActivity, ResetActivity, Selection, UnpauseActivity,
@@ -41,17 +41,20 @@ pub async fn operate(
         operation,
         request_id,
     };
-    let shard = engine.shard_of(&key).await?;
-    let done = engine.update(&shard, &key, |ms, ctx| {
+    let decide = |ms: &mut MutableState, ctx: &DecisionContext<'_>| {
         Ok((ms.operate_activities(asked, ctx)?, ()))
-    });
-    let done = done.await?;
-    Ok(UpdateActivityOptionsResponse {
-        activity_options: match done.reply {
-            Reply::ActivityOptions(options) => Some(*options),
+    };
+    let done = engine.decide_once(&key, request.gateway_attempt, decide, respond);
+    Ok(done.await?.response)
+}
+
+fn respond(reply: &Reply) -> UpdateActivityOptionsResponse {
+    UpdateActivityOptionsResponse {
+        activity_options: match reply {
+            Reply::ActivityOptions(options) => Some((**options).clone()),
             _ => None,
         },
-    })
+    }
 }
 
 fn core_operation(operation: Operation) -> Result<ActivityOperation, Status> {

@@ -22,13 +22,17 @@ pub async fn update(
         paths: public.update_mask.unwrap_or_default().paths,
         identity: public.identity,
     };
-    let done = engine.apply_request(&key, core_request.into()).await?;
-    Ok(match done.reply {
+    let done = engine.apply_once(&key, request.gateway_attempt, core_request.into(), respond);
+    Ok(done.await?.response)
+}
+
+fn respond(reply: &Reply) -> UpdateWorkflowExecutionOptionsResponse {
+    match reply {
         Reply::WorkflowOptions { options, updated } => UpdateWorkflowExecutionOptionsResponse {
-            workflow_execution_options: Some(*options),
+            workflow_execution_options: Some((**options).clone()),
             #[expect(deprecated, reason = "clients still read it")]
             update_time: updated.and_then(poll::time),
         },
         _ => Default::default(),
-    })
+    }
 }

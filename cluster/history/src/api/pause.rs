@@ -2,7 +2,7 @@
 
 use proto_ids::RunKey;
 use proto_messages::meridian::history::v1::{
-    Empty, PauseWorkflowExecutionRequest, UnpauseWorkflowExecutionRequest,
+    Empty, GatewayAttempt, PauseWorkflowExecutionRequest, UnpauseWorkflowExecutionRequest,
 };
 use tonic::Status;
 
@@ -30,7 +30,14 @@ pub async fn pause(
         request_id: public.request_id.clone(),
     };
     let id = (PauseRequest::Pause, public.request_id);
-    apply_once(engine, &key, id, core_request.into()).await
+    apply_once(
+        engine,
+        &key,
+        request.gateway_attempt,
+        id,
+        core_request.into(),
+    )
+    .await
 }
 
 /// Lets it go on.
@@ -47,24 +54,29 @@ pub async fn unpause(
         request_id: public.request_id.clone(),
     };
     let id = (PauseRequest::Unpause, public.request_id);
-    apply_once(engine, &key, id, core_request.into()).await
+    apply_once(
+        engine,
+        &key,
+        request.gateway_attempt,
+        id,
+        core_request.into(),
+    )
+    .await
 }
 
 /// Applies the request unless it is a retry. A retry succeeds even if the run has closed since.
 async fn apply_once(
     engine: &Engine,
     key: &RunKey,
+    attempt: Option<GatewayAttempt>,
     (kind, request_id): (PauseRequest, String),
     request: Request,
 ) -> Result<Empty, Status> {
     let decide = move |ms: &mut MutableState, ctx: &DecisionContext<'_>| {
-        let transition = match ms.has_pause_request(kind, &request_id) {
-            true => Transition::default(),
-            false => ms.handle(request, ctx)?,
-        };
-        Ok((transition, ()))
+        if ms.has_pause_request(kind, &request_id) {
+            return Ok(Transition::default());
+        }
+        ms.handle(request, ctx)
     };
-    let shard = engine.shard_of(key).await?;
-    engine.update(&shard, key, decide).await?;
-    Ok(Empty {})
+    engine.change_once(key, attempt, decide).await
 }

@@ -25,7 +25,10 @@ use cluster_core::{
     },
 };
 use cluster_rpc::status;
-use cluster_shard::{CurrentChange, OwnedDecisionContext, Shard, Txn, TxnError};
+use cluster_shard::{
+    CurrentChange, DedupId, OwnedDecisionContext, PossibleDuplicate, Shard, ShardError, Txn,
+    TxnError,
+};
 
 use crate::{
     api,
@@ -33,6 +36,7 @@ use crate::{
     engine::Engine,
     error::{self, HistoryError},
     events,
+    gateway_attempt::duplicates_since,
 };
 
 /// Runs may be written to while their history is read; after so many attempts the caller tries again.
@@ -76,11 +80,24 @@ pub async fn reset(
         api_request.workflow_execution.as_ref(),
     )?;
     let shard = engine.shard_of(&key).await?;
+    let id = DedupId::Start(&api_request.request_id);
+    let since = duplicates_since(request.gateway_attempt, engine.now());
+    let duplicate = since.map(|since| PossibleDuplicate { id, since });
     for _ in 0..ATTEMPTS {
         let params = reset_params(&api_request, RunId::default());
-        let found = read(&shard, &key, &params).await?;
-        let api_request = &api_request;
-        let decide = async |txn: &mut Txn| decide(txn, found, api_request).await;
+        let found = match read(&shard, &key, &params).await {
+            Err(error) if duplicate.is_none() => return Err(error),
+            // A repeat needs no base, which may have changed since the first attempt.
+            found => found,
+        };
+        let decide = async |txn: &mut Txn| {
+            if let Some(run_id) = made_before(txn, &key, &api_request.request_id, duplicate).await?
+            {
+                return Ok((None, run_id));
+            }
+            let found = found.map_err(|error| Stop::Failed(HistoryError::Status(error)))?;
+            decide(txn, found, &api_request).await
+        };
         let ended = shard
             .transact(&key.namespace_id, &key.workflow_id, decide)
             .await;
@@ -186,6 +203,28 @@ async fn extent(shard: &Shard, key: &RunKey) -> Result<Extent, Status> {
         .map_err(|e| error::status(e.into(), key))
 }
 
+/// Returns the run that an earlier attempt of this reset has made.
+async fn made_before(
+    txn: &mut Txn,
+    key: &RunKey,
+    request_id: &str,
+    duplicate: Option<PossibleDuplicate<'_>>,
+) -> Result<Option<RunId>, ShardError> {
+    if let Some(current) = txn.current().await?
+        && !request_id.is_empty()
+        && current.request_id == request_id
+    {
+        return Ok(Some(current.run_id));
+    }
+    let Some(request) = duplicate else {
+        return Ok(None);
+    };
+    match Box::pin(txn.earlier_taker(key, request)).await? {
+        None => Box::pin(txn.shard().deleted_taker(key, request)).await,
+        earlier => Ok(earlier),
+    }
+}
+
 /// The run that was ended, if any, and the new one.
 async fn decide(
     txn: &mut Txn,
@@ -193,12 +232,6 @@ async fn decide(
     api_request: &public::ResetWorkflowExecutionRequest,
 ) -> Result<(Option<RunId>, RunId), Stop> {
     let current = txn.current().await?;
-    if let Some(current) = &current
-        && !api_request.request_id.is_empty()
-        && current.request_id == api_request.request_id
-    {
-        return Ok((None, current.run_id.clone()));
-    }
     for (run_id, next) in &found.read {
         if txn
             .peek(run_id)

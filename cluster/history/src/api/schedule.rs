@@ -54,8 +54,10 @@ pub async fn update(engine: &Engine, request: UpdateScheduleRequest) -> Result<E
         memo: public.memo,
         search_attributes: public.search_attributes,
     };
-    engine.apply_request(&key, update.into()).await?;
-    Ok(Empty {})
+    let changed = engine.change_once(&key, request.gateway_attempt, |ms, ctx| {
+        ms.handle(update, ctx)
+    });
+    changed.await
 }
 
 /// Serves PatchSchedule.
@@ -67,8 +69,10 @@ pub async fn patch(engine: &Engine, request: PatchScheduleRequest) -> Result<Emp
         identity: public.identity,
         request_id: public.request_id,
     };
-    engine.apply_request(&key, patch.into()).await?;
-    Ok(Empty {})
+    let changed = engine.change_once(&key, request.gateway_attempt, |ms, ctx| {
+        ms.handle(patch, ctx)
+    });
+    changed.await
 }
 
 /// A workflow that a schedule started has closed.

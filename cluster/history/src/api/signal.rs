@@ -47,13 +47,11 @@ pub async fn signal(
         };
         Ok((transition, ()))
     };
-    let shard = engine.shard_of(&key).await?;
     let id = DedupId::Signal(&request_id);
-    let signalled = engine
-        .update_once(&shard, &key, request.gateway_attempt, id, decide)
+    let run_id = &engine
+        .take_once(&key, request.gateway_attempt, id, decide)
         .await?;
     let event_type = EventType::WorkflowExecutionSignaled;
-    let run_id = &signalled.run_id;
     let link = link::to_request(&key, run_id, &public.namespace, request_id, event_type);
     Ok(SignalWorkflowExecutionResponse { link: Some(link) })
 }

@@ -66,10 +66,21 @@ pub(super) async fn long_poll<T: Send>(
     }
 }
 
-/// Stands for the state that the run has now.
+/// Stands for the state that the run has now. Each cluster counts transitions by itself, so the
+/// token also has what tells two states with the same count apart.
 pub(super) fn token(ms: &MutableState) -> Bytes {
-    let count = ms.execution_info.state_transition_count;
-    format!("{}/{count}", ms.key.run_id).into()
+    let info = &ms.execution_info;
+    let attempts = ms.activities.values();
+    let attempts = attempts.map(|one| format!("/{}.{}.{}", one.version, one.attempt, one.changes));
+    format!(
+        "{}/{}/{}@{}{}",
+        ms.key.run_id,
+        info.state_transition_count,
+        info.next_event_id,
+        ms.last_version(),
+        String::from_iter(attempts)
+    )
+    .into()
 }
 
 /// One that a Temporal Server gave out before a failover holds the run id, too. It stands for no state here.
@@ -91,8 +102,8 @@ pub async fn end(engine: &Engine, request: EndActivityExecutionRequest) -> Resul
         identity: request.identity,
         request_id: request.request_id,
     };
-    let shard = engine.shard_of(&key).await?;
-    let ended = engine.update(&shard, &key, |ms, ctx| Ok((ms.end_activity(end, ctx)?, ())));
-    ended.await?;
-    Ok(Empty {})
+    let ended = engine.change_once(&key, request.gateway_attempt, |ms, ctx| {
+        ms.end_activity(end, ctx)
+    });
+    ended.await
 }

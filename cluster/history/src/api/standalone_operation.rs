@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_core::{
-    Durability, MutableState, Refusal, Transition,
+    DecisionContext, Durability, MutableState, Refusal, Transition,
     component::{cancel::RequestCancel, close::Terminate},
     payload,
 };
@@ -62,9 +62,8 @@ fn has_reached(ms: &MutableState, stage: Stage) -> bool {
 /// Serves cancel and terminate requests. A retry succeeds even after the operation has closed.
 pub async fn end(engine: &Engine, request: EndStandaloneOperationRequest) -> Result<Empty, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
-    let shard = engine.shard_of(&key).await?;
     let (reason, identity) = (request.reason.clone(), request.identity.clone());
-    let updated = engine.update(&shard, &key, |ms, ctx| {
+    let decide = |ms: &mut MutableState, ctx: &DecisionContext<'_>| {
         let transition = if request.terminates {
             // The event has no field for the request id.
             let details = Some(payload::text(&request.request_id));
@@ -95,8 +94,9 @@ pub async fn end(engine: &Engine, request: EndStandaloneOperationRequest) -> Res
             }
             transition => Ok((transition?, None)),
         }
-    });
-    if let Some(ms) = updated.await?.value {
+    };
+    let ended = engine.decide_once(&key, request.gateway_attempt, decide, |_| Empty {});
+    if let Some((_, Some(ms))) = ended.await?.applied {
         check_retry(&request, &ms, history(engine, &ms).await?.last())?;
     }
     Ok(Empty {})

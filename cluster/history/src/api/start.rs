@@ -84,6 +84,9 @@ pub async fn start(
     request: internal::StartWorkflowExecutionRequest,
     timeout: Option<Duration>,
 ) -> Result<public::StartWorkflowExecutionResponse, Status> {
+    let is_gateway_repeat = request
+        .gateway_attempt
+        .is_some_and(|attempt| attempt.is_repeat);
     let api_request = api::required(request.request)?;
     // A child's start is part of work that has begun.
     let _in_flight = match request.parent {
@@ -121,6 +124,8 @@ pub async fn start(
     if started.is_repeated && wants_eager {
         started.task = Box::pin(answer::first_task(&shard, &params_key, &started.run_id)).await?;
     }
+    // The client has never seen the response of the attempt that created the run.
+    started.is_new |= started.is_repeated && is_gateway_repeat;
     answer::started(&shard, &params_key, &namespace, started).await
 }
 
@@ -187,14 +192,14 @@ async fn run(engine: &Engine, shard: &Shard, params: Box<StartParams>) -> Result
 }
 
 async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, HistoryError> {
+    let id = DedupId::Start(&params.policies.request_id);
+    if let Some(started) = retried::in_earlier_run(txn, &params, id).await? {
+        return Ok(started);
+    }
     let Some(current) = txn.current().await? else {
         return make(txn, *params, None);
     };
     if let Some(started) = retried::find(txn, &params, &current).await? {
-        return Ok(started);
-    }
-    let id = DedupId::Start(&params.policies.request_id);
-    if let Some(started) = retried::in_earlier_run(txn, &params, id).await? {
         return Ok(started);
     }
     let mut action = policy::start_action(&params.policies, &current, &params.key);

@@ -28,10 +28,9 @@ pub async fn terminate(
         first_execution_run_id: RunId::from(public.first_execution_run_id),
         links: public.links,
     };
-    let ended = engine.apply_request(&key, core_request.into()).await?;
-    engine.queries.unblock(&RunKey {
-        run_id: ended.run_id,
-        ..key
-    });
+    let ended = engine.apply_once(&key, request.gateway_attempt, core_request.into(), |_| ());
+    if let Some((run_id, ())) = ended.await?.applied {
+        engine.queries.unblock(&RunKey { run_id, ..key });
+    }
     Ok(Empty {})
 }

@@ -218,7 +218,7 @@ async fn tell_workflow(
         return Some(refusal::handler_error("UNAVAILABLE", text));
     };
     completion.operation_token = header("nexus-operation-token");
-    let here = async {
+    let here = || async {
         let (clusters, settings) = (&deps.outbound.clusters, &deps.outbound.settings);
         clusters.verify_callback(&namespace, settings, &token)?;
         let request = internal::CompleteNexusOperationRequest {
@@ -236,11 +236,11 @@ async fn tell_workflow(
     };
     let there = || CompleteNexusOperationRequest {
         namespace: namespace.name.to_string(),
-        callback_token,
+        callback_token: callback_token.clone(),
         completion: Some(completion.clone()),
     };
     deps.outbound
-        .call_namespace(&namespace, within, here, there)
+        .call_namespace(namespace.clone(), within, here, there)
         .await
         .refusal
 }

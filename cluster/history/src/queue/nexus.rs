@@ -312,7 +312,7 @@ impl Calling<'_> {
                 "invalid endpoint target",
             ));
         };
-        let here = async {
+        let here = || async {
             let call = matching::DispatchNexusTaskRequest {
                 namespace_id: namespace.id.to_string(),
                 task_queue: Some(TaskQueue {
@@ -334,7 +334,7 @@ impl Calling<'_> {
         };
         self.deps
             .outbound
-            .call_namespace(&namespace, within, here, there)
+            .call_namespace(namespace.clone(), within, here, there)
             .await
     }
 

@@ -3,7 +3,7 @@
 
 mod targets;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cluster_nexus::refusal;
@@ -14,12 +14,18 @@ use cluster_rpc::{
     web::{self, WebClient},
 };
 use cluster_runtime::{Key, Metrics, Settings, SharedClock};
-use namespaces::{Clusters, Namespace};
+use namespaces::{Clusters, Namespace, Registry};
 use prometheus::IntCounterVec;
+use proto_ids::mutant::{self, Mutant};
 use proto_messages::{meridian::nexus::v1::NexusAnswer, temporal::api::failure::v1::Failure};
-use tonic::{Request, Status, metadata::MetadataValue};
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Request, Status, metadata::MetadataValue};
 
 use self::targets::Targets;
+
+/// How long a call continues after its namespace has moved. A running cluster usually responds by then.
+const MOVE_GRACE: Duration = Duration::from_millis(500);
+const OUTAGE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// What [`Outbound`] is made of.
 pub struct OutboundDeps {
@@ -27,6 +33,8 @@ pub struct OutboundDeps {
     pub web: WebClient,
     /// The cluster directory.
     pub clusters: Clusters,
+    /// The namespaces.
+    pub registry: Registry,
     /// The ways to other clusters.
     pub channels: Channels,
     /// What this cluster shows there.
@@ -44,6 +52,7 @@ pub struct OutboundDeps {
 pub struct Outbound {
     web: WebClient,
     pub(super) clusters: Clusters,
+    registry: Registry,
     channels: Channels,
     token: ClusterToken,
     pub(super) clock: SharedClock,
@@ -59,6 +68,7 @@ impl Outbound {
         Self {
             web: deps.web,
             clusters: deps.clusters,
+            registry: deps.registry,
             channels: deps.channels,
             token: deps.token,
             clock: deps.clock,
@@ -90,23 +100,65 @@ impl Outbound {
     }
 
     /// Makes a call on a namespace: by `here` if that is active in this cluster, and otherwise as `there` in the one where it is.
-    pub(super) async fn call_namespace<C: NexusCall>(
+    ///
+    /// The call follows the namespace when that moves. Its receiver recognizes it by its request id.
+    pub(super) async fn call_namespace<C: NexusCall, F>(
         &self,
-        namespace: &Namespace,
+        mut namespace: Arc<Namespace>,
         within: Duration,
-        here: impl Future<Output = Result<NexusAnswer, Status>>,
-        there: impl FnOnce() -> C,
-    ) -> NexusAnswer {
+        here: impl Fn() -> F,
+        there: impl Fn() -> C,
+    ) -> NexusAnswer
+    where
+        F: Future<Output = Result<NexusAnswer, Status>>,
+    {
         let call = async {
-            match namespace.is_active_in(&self.clusters.current_name()) {
-                true => here.await,
-                false => Box::pin(self.call_active(namespace, there(), within)).await,
+            loop {
+                let attempt = async {
+                    if namespace.is_active_in(&self.clusters.current_name()) {
+                        return here().await;
+                    }
+                    Box::pin(self.call_until_up(&namespace, &there, within)).await
+                };
+                let moved = async {
+                    self.registry.until_moved(&namespace).await;
+                    sleep(MOVE_GRACE).await;
+                };
+                tokio::select! {
+                    biased;
+                    result = attempt => return result,
+                    () = moved, if !mutant::is(Mutant::NexusCallStays) => {}
+                }
+                namespace = self.registry.by_id(&namespace.id).unwrap_or(namespace);
             }
         };
         match tokio::time::timeout(within, call).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(refused)) => refusal::answer(refusal::of_status(&refused)),
             Err(_) => refusal::answer(refusal::call_error("request timed out")),
+        }
+    }
+
+    /// Outlasts the outage of a cluster whose standby will take over. As failed attempts, those
+    /// seconds would lengthen the backoff, which does not end with the takeover.
+    async fn call_until_up<C: NexusCall>(
+        &self,
+        namespace: &Namespace,
+        call: impl Fn() -> C,
+        within: Duration,
+    ) -> Result<NexusAnswer, Status> {
+        let last_attempt = Instant::now() + within.saturating_sub(2 * OUTAGE_BACKOFF);
+        loop {
+            match self.call_active(namespace, call(), within).await {
+                Err(error)
+                    if error.code() == Code::Unavailable
+                        && namespace.automatic_policy().is_some()
+                        && Instant::now() < last_attempt =>
+                {
+                    sleep(OUTAGE_BACKOFF).await;
+                }
+                result => return result,
+            }
         }
     }
 

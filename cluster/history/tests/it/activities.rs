@@ -249,6 +249,7 @@ async fn fail(world: &World, task: &api::PollActivityTaskQueueResponse) {
     let call = history::RespondActivityTaskFailedRequest {
         namespace_id: NS.into(),
         request: Some(request),
+        gateway_attempt: None,
     };
     world
         .history
@@ -350,6 +351,7 @@ async fn operate(
         namespace_id: NS.into(),
         execution: Some(execution("operated", "")),
         operation: Some(operation),
+        gateway_attempt: None,
     };
     world.history.operate_activities(call).await
 }

@@ -247,6 +247,7 @@ async fn an_operator_removes_this_clusters_copy_and_nothing_else() {
         namespace_id: NS.into(),
         execution: Some(execution("copy", "")),
         local_copy_only,
+        gateway_attempt: None,
     };
     let refused = world.history.delete_workflow_execution(delete(false)).await;
     assert!(refused.is_err());

@@ -225,6 +225,29 @@ async fn fail_with(
 }
 
 #[tokio::test]
+async fn a_follower_reads_the_end_of_a_run_that_closes_between_two_pages() {
+    let world = World::new().await;
+    world.start("read").await;
+    for n in 0..4 {
+        world.signal("read", &n.to_string()).await.unwrap();
+    }
+    let mut page = world
+        .history_page("read", "", Bytes::new(), false)
+        .await
+        .unwrap();
+    assert!(!page.next_page_token.is_empty());
+    let task = world.poll().await;
+    world.complete(&task, complete_workflow("")).await.unwrap();
+    while !page.next_page_token.is_empty() {
+        page = wait(&world, page.next_page_token).await;
+    }
+    assert_eq!(
+        events_of(&page).last(),
+        Some(&E::WorkflowExecutionCompleted)
+    );
+}
+
+#[tokio::test]
 async fn a_forged_page_token_reads_no_other_run() {
     use prost::Message;
 
@@ -245,8 +268,14 @@ async fn a_forged_page_token_reads_no_other_run() {
         ..token_of(&mine).await
     };
     let forged = Bytes::from(forged.encode_to_vec());
+    // An unknown branch may be another cluster's, so the token continues on the run's own.
+    let reads_own_signals =
+        |history: Option<proto_messages::temporal::api::history::v1::History>| {
+            let text = format!("{history:?}");
+            text.contains(&mine) && !text.contains("secret")
+        };
     let forward = world.history_page(&mine, "", forged.clone(), false).await;
-    assert_eq!(forward.unwrap_err().code(), Code::InvalidArgument);
+    assert!(reads_own_signals(forward.unwrap().history));
     let call = history::GetWorkflowExecutionHistoryReverseRequest {
         namespace_id: NS.into(),
         request: Some(api::GetWorkflowExecutionHistoryReverseRequest {
@@ -256,5 +285,5 @@ async fn a_forged_page_token_reads_no_other_run() {
         }),
     };
     let reverse = world.history.get_workflow_execution_history_reverse(call);
-    assert_eq!(reverse.await.unwrap_err().code(), Code::InvalidArgument);
+    assert!(reads_own_signals(reverse.await.unwrap().history));
 }

@@ -34,6 +34,7 @@ async fn reset_to_first_task(
 ) -> Result<String, Status> {
     let call = history::ResetWorkflowExecutionRequest {
         namespace_id: NS.into(),
+        gateway_attempt: None,
         request: Some(api::ResetWorkflowExecutionRequest {
             workflow_execution: Some(execution("chain", run)),
             workflow_task_finish_event_id: 4,
@@ -186,6 +187,7 @@ async fn a_reset_parent_gets_the_result_of_a_child_that_was_reset_to_its_first_r
     world.complete(&world.poll().await, vec![]).await.unwrap();
     let call = history::ResetWorkflowExecutionRequest {
         namespace_id: NS.into(),
+        gateway_attempt: None,
         request: Some(api::ResetWorkflowExecutionRequest {
             workflow_execution: child.workflow_execution,
             workflow_task_finish_event_id: 4,

@@ -39,6 +39,7 @@ pub async fn reset_workflow(
     };
     let call = history::ResetWorkflowExecutionRequest {
         namespace_id: NS.into(),
+        gateway_attempt: None,
         request: Some(request),
     };
     world
@@ -271,6 +272,7 @@ async fn runs_that_share_history_are_deleted_in_any_order_and_leave_none() {
                 namespace_id: NS.into(),
                 execution: Some(execution("reset", run)),
                 local_copy_only: true,
+                gateway_attempt: None,
             };
             world.history.delete_workflow_execution(call).await.unwrap();
             assert_eq!(branches().await, left);
@@ -290,6 +292,7 @@ async fn a_reset_of_a_paused_run_goes_on_unpaused() {
             workflow_id: "reset".into(),
             ..Default::default()
         }),
+        gateway_attempt: None,
     };
     world.history.pause_workflow_execution(call).await.unwrap();
     let second = reset(&world, 4, "r").await.unwrap();

@@ -291,6 +291,7 @@ impl World {
                     ChannelOptions::between_clusters(),
                 ),
                 web: cluster_rpc::web::WebClient::new(network),
+                registry: registry.clone(),
                 clusters,
                 token: Default::default(),
                 clock,
@@ -473,6 +474,7 @@ impl World {
         let call = history::RespondActivityTaskCompletedRequest {
             namespace_id: NS.into(),
             request: Some(request),
+            gateway_attempt: None,
         };
         self.history
             .respond_activity_task_completed(call)

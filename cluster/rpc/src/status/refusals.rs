@@ -1,6 +1,7 @@
 //! Statuses of refusals for clients.
 
 use cluster_runtime::overload::Refused;
+use proto_ids::mutant::{self, Mutant};
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution,
     enums::v1::{NamespaceState, ResourceExhaustedCause, ResourceExhaustedScope},
@@ -30,6 +31,28 @@ pub fn internal(text: impl Into<String>) -> Status {
 pub fn unavailable(text: impl Into<String>) -> Status {
     Status::unavailable(text)
 }
+
+/// Like [`unavailable`], for a call that has certainly had no effect. A gateway may then send any
+/// call again.
+pub fn not_sent(text: impl Into<String>) -> Status {
+    let mut status = Status::unavailable(text);
+    let marker = tonic::metadata::MetadataValue::from_static("true");
+    status.metadata_mut().insert(NOT_SENT, marker);
+    status
+}
+
+/// Whether [`not_sent`] has made this status, in any process.
+pub fn is_not_sent(status: &Status) -> bool {
+    status.metadata().contains_key(NOT_SENT) && !mutant::is(Mutant::NotSentForgotten)
+}
+
+/// Whether a call has failed before it had a connection, so that it was not sent.
+pub fn is_connect_failure(error: &(dyn std::error::Error + 'static)) -> bool {
+    let mut causes = std::iter::successors(Some(error), |&error| error.source());
+    causes.any(|cause| cause.is::<tonic::ConnectError>())
+}
+
+const NOT_SENT: &str = "meridian-not-sent";
 
 /// The request is fine, the state is not.
 pub fn failed_precondition(text: impl Into<String>) -> Status {

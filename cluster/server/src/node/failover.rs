@@ -149,7 +149,7 @@ impl FailoverState {
 
     fn mount_routing(&self, context: &NodeContext, mount: &mut RoutesBuilder, tasks: &Tasks) {
         let routing = Arc::new(Routing {
-            cluster: context.clusters.current_name(),
+            clusters: context.clusters.clone(),
             registry: context.registry.clone(),
             polled: self.polled_queues.clone(),
             stopping: tasks.stopping(),

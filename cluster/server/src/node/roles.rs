@@ -295,6 +295,7 @@ fn outbound(context: &NodeContext) -> Outbound {
     Outbound::new(OutboundDeps {
         web: context.web.clone(),
         clusters: context.clusters.clone(),
+        registry: context.registry.clone(),
         channels: context.remote_channels.clone(),
         token: context.cluster_token.clone(),
         clock: context.env.clock.clone(),

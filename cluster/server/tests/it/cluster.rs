@@ -4,6 +4,7 @@
 use std::{path::Path, time::Duration};
 
 use cluster_rpc::{ChannelOptions, Channels, Security};
+use cluster_runtime::Env;
 use cluster_server::{
     Node, NodeStore, Role,
     config::{self, HttpConfig, NodeConfig},
@@ -115,9 +116,19 @@ pub async fn start_configured_on(
     store: Store,
     change: impl FnOnce(&mut NodeConfig),
 ) -> Cluster {
+    start_configured_in(env(), name, store, change).await
+}
+
+/// The same with another clock or network.
+pub async fn start_configured_in(
+    env: Env,
+    name: &'static str,
+    store: Store,
+    change: impl FnOnce(&mut NodeConfig),
+) -> Cluster {
     let mut config = configuration(name);
     change(&mut config);
-    serve(name, store, config, Role::ALL).await
+    serve_in(env, name, store, config, Role::ALL).await
 }
 
 /// A cluster that replicates, but cannot dispatch tasks.
@@ -145,8 +156,18 @@ async fn serve<const N: usize>(
     config: NodeConfig,
     roles: [Role; N],
 ) -> Cluster {
+    serve_in(env(), name, store, config, roles).await
+}
+
+async fn serve_in<const N: usize>(
+    env: Env,
+    name: &'static str,
+    store: Store,
+    config: NodeConfig,
+    roles: [Role; N],
+) -> Cluster {
     let given = NodeStore::Given(store.clone());
-    let node = Node::start(env(), given, config, &roles.into()).await;
+    let node = Node::start(env, given, config, &roles.into()).await;
     let node = node.unwrap();
     let address = node.address(Role::Frontend).unwrap().to_string();
     Cluster {

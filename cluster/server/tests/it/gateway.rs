@@ -1,11 +1,14 @@
 //! A gateway before two simulated clusters. The clients here never retry.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use cluster_gateway::{Gateway, Options, Port};
 use cluster_rpc::Security;
 use cluster_runtime::{Metrics, Tasks};
-use cluster_server::{Role, config::RedirectionPolicy};
+use cluster_server::{
+    Role,
+    config::{NodeConfig, RedirectionPolicy},
+};
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution,
     enums::v1::{EventType, HistoryEventFilterType, UpdateWorkflowExecutionLifecycleStage},
@@ -21,8 +24,8 @@ use tonic::{Code, Status, codec::CompressionEncoding};
 
 use crate::{
     cluster::{
-        self, BEING_SERVED, Cluster, poll_request, register, start_request, start_with_worker,
-        until, within,
+        self, BEING_SERVED, Cluster, poll_request, register, settings, start_request,
+        start_with_worker, until, within,
     },
     failovers::{cli, expect},
     http::call_at,
@@ -30,6 +33,7 @@ use crate::{
 
 mod access;
 mod closed_runs;
+mod first_response;
 
 pub struct Running {
     ports: Gateway,
@@ -158,9 +162,25 @@ impl Sites {
     }
 
     async fn with_policy(policy: RedirectionPolicy, change: impl FnOnce(&mut Options)) -> Self {
+        Self::configured(|config| config.redirection = policy, change).await
+    }
+
+    /// Both clusters are held at the format level of 0.6.0, so the gateway cannot rely on call ids.
+    async fn without_call_ids(folder: &Path, policy: RedirectionPolicy) -> Self {
+        let configure = |config: &mut NodeConfig| {
+            config.redirection = policy;
+            config.dynamic = settings(folder, &[("system.maxFormatLevel", "6")]);
+        };
+        Self::configured(configure, |_| ()).await
+    }
+
+    async fn configured(
+        configure: impl Fn(&mut NodeConfig),
+        change: impl FnOnce(&mut Options),
+    ) -> Self {
         simulate();
-        let west = start_with_worker("west", |config| config.redirection = policy).await;
-        let east = start_with_worker("east", |config| config.redirection = policy).await;
+        let west = start_with_worker("west", &configure).await;
+        let east = start_with_worker("east", &configure).await;
         west.connect(&east).await;
         east.connect(&west).await;
         register(&west, "orders", &["west", "east"]).await;
@@ -303,8 +323,9 @@ async fn long_polls_leave_a_silent_cluster_without_an_error() {
 }
 
 #[tokio::test]
-async fn a_write_whose_response_is_lost_is_repeated_only_with_its_id() {
-    let sites = Sites::start(|_| ()).await;
+async fn older_clusters_get_the_repeat_of_a_write_only_if_it_has_its_id() {
+    let folder = tempfile::tempdir().unwrap();
+    let sites = Sites::without_call_ids(folder.path(), RedirectionPolicy::Noop).await;
     sites
         .gateway
         .signal("opens the connection")
@@ -338,20 +359,38 @@ async fn a_write_whose_response_is_lost_is_repeated_only_with_its_id() {
 async fn the_standby_forwards_when_only_the_route_to_the_active_cluster_is_lost() {
     let sites = Sites::with_policy(RedirectionPolicy::AllApisForwarding, |_| ()).await;
     sites.disconnect(&sites.to_west).await;
-    for (request_id, waits_for_a_takeover) in [("id", false), ("", true), ("", false)] {
-        let began = Instant::now();
+    let began = Instant::now();
+    for request_id in ["id", "", ""] {
         sites.gateway.signal(request_id).await.unwrap().unwrap();
-        assert_eq!(
-            Duration::from_secs(1) < began.elapsed(),
-            waits_for_a_takeover
-        );
     }
+    assert!(began.elapsed() < Duration::from_secs(1));
     assert_eq!(signals(&sites.west).await, 3);
     until("the status shows the lost route", async || {
         let clusters = &cli(&sites.west, "status").await.1["clusters"];
         clusters[0]["gateways"][0].is_null() && clusters[1]["gateways"][0] == "door"
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_write_that_the_standby_could_not_forward_waits_for_a_late_failover() {
+    let folder = tempfile::tempdir().unwrap();
+    let sites = Sites::without_call_ids(folder.path(), RedirectionPolicy::AllApisForwarding).await;
+    sites.disconnect(&sites.to_west).await;
+    let Sites {
+        west,
+        east,
+        gateway,
+        to_east: _link,
+        ..
+    } = sites;
+    cluster::stop([west]).await;
+    let without_id = gateway.signal("");
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    east.fail_over_to("east").await;
+
+    without_id.await.unwrap().unwrap();
+    assert_eq!(signals(&east).await, 1);
 }
 
 #[tokio::test]
@@ -435,8 +474,9 @@ async fn a_wrong_address_or_an_oversized_request_fails_with_its_cause() {
 }
 
 #[tokio::test]
-async fn an_update_without_an_id_is_not_repeated_when_its_namespace_moves() {
-    let sites = Sites::start(|_| ()).await;
+async fn older_clusters_get_no_repeat_of_an_update_without_an_id() {
+    let folder = tempfile::tempdir().unwrap();
+    let sites = Sites::without_call_ids(folder.path(), RedirectionPolicy::Noop).await;
     let call = sites.gateway.update("");
     sites.gateway.until_metric("open_calls 1").await;
     expect(&sites.west, 0, "namespace switchover --to east").await;

@@ -143,6 +143,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         "GetAuditReplicationEntries",
         "GetWriteProgress",
         "CopyLedgerEntries",
+        "DiscardUnconfirmed",
         "GetDelivery",
         "GetStreams",
         "CompareNamespaces",
@@ -184,7 +185,9 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
         ("GetAuditReplicationEntries" | "GetWriteProgress" | "Tally", _) => true,
         ("CompareNamespaces" | "SurveyCluster", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
-        ("GetVerification" | "GetClusterFacts" | "CopyOperation", _) => shares,
+        ("GetVerification" | "GetClusterFacts" | "CopyOperation" | "DiscardUnconfirmed", _) => {
+            shares
+        }
         ("CopyLedgerEntries" | "GetDelivery" | "GetStreams" | "RequestSwitchover", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,

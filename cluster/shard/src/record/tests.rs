@@ -228,6 +228,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         remote_buffer: Vec::new(),
         deletion_version: FailoverVersion::default(),
         last_running_clock: 0,
+        receipts: Default::default(),
     }
 }
 

@@ -5,8 +5,11 @@
 
 use std::time::Duration;
 
-use cluster_core::{MutableState, component::update::UpdateStage};
-use proto_ids::{EventId, RunId, Timestamp};
+use cluster_core::{
+    MutableState,
+    component::{signal::attached_key, update::UpdateStage},
+};
+use proto_ids::{EventId, RunId, RunKey, Timestamp};
 use proto_messages::{
     Wire,
     temporal::api::{
@@ -17,9 +20,14 @@ use proto_messages::{
 use schema_store::history::{Direction, HistoryRange};
 
 use super::Txn;
-use crate::{error::ShardError, record};
+use crate::{
+    error::ShardError,
+    record,
+    shard::Shard,
+    taken::{IdKind, Taken},
+};
 
-/// How far a gateway's clock may be ahead of the cluster that closed a run.
+/// How far this cluster's clock may be ahead of the cluster that closed a run.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 /// Bounds the loads of one search. By default, a workflow continues as new at most once a second.
 const RUNS_MAX: usize = 256;
@@ -35,6 +43,8 @@ pub enum DedupId<'a> {
     Cancel(&'a str),
     /// An update. Its id alone is not enough, because applications may use it again in the next run.
     Update(&'a UpdateRequest),
+    /// The id that a gateway has given to a call. The run that took the call has its receipt.
+    Call(u64),
 }
 
 /// A request of which another attempt may have taken effect.
@@ -42,7 +52,7 @@ pub enum DedupId<'a> {
 pub struct PossibleDuplicate<'a> {
     /// The id that all attempts share.
     pub id: DedupId<'a>,
-    /// No attempt is older than this, by the gateway's clock.
+    /// No attempt is older than this.
     pub since: Timestamp,
 }
 
@@ -57,11 +67,48 @@ impl DedupId<'_> {
             }
             Self::Signal(id) => run.signal_request_ids.contains(id),
             Self::Cancel(id) => run.execution_info.cancel_request.as_deref() == Some(id),
+            Self::Call(id) => run.first_response(id).is_some(),
             Self::Update(update) => !matches!(
                 run.update_stage(update_id(update)),
                 UpdateStage::Unknown | UpdateStage::Closed { .. }
             ),
         }
+    }
+
+    fn is_among(self, taken: &Taken) -> bool {
+        let has = |kind: IdKind, id: &str| !id.is_empty() && taken.has(kind.fingerprint(id));
+        match self {
+            Self::Start(id) => {
+                has(IdKind::Start, id)
+                    || has(IdKind::Signal, id)
+                    || has(IdKind::Signal, &attached_key(id))
+            }
+            Self::Signal(id) => has(IdKind::Signal, id),
+            Self::Cancel(id) => has(IdKind::Cancel, id),
+            Self::Update(update) => has(IdKind::Update, update_id(update)),
+            Self::Call(id) => taken.has(id),
+        }
+    }
+}
+
+impl PossibleDuplicate<'_> {
+    /// The earliest time, by this cluster's clock, at which a run can have taken the request.
+    fn earliest(self) -> Timestamp {
+        self.since.minus(CLOCK_SKEW_MAX)
+    }
+}
+
+impl Shard {
+    /// Returns the deleted run of `key`'s workflow id that has taken the request. Reads the store.
+    pub async fn deleted_taker(
+        &self,
+        key: &RunKey,
+        request: PossibleDuplicate<'_>,
+    ) -> Result<Option<RunId>, ShardError> {
+        let deleted = self.deleted_since(&key.namespace_id, &key.workflow_id, request.earliest());
+        let mut deleted = deleted.await?.into_iter();
+        let taker = deleted.find(|(_, taken)| request.id.is_among(taken));
+        Ok(taker.map(|(run_id, _)| run_id))
     }
 }
 
@@ -74,12 +121,21 @@ impl Txn {
     /// Fails if too many runs have closed since the first attempt. The request's outcome is then unknown.
     pub async fn earlier_taker(
         &mut self,
+        key: &RunKey,
         request: PossibleDuplicate<'_>,
     ) -> Result<Option<RunId>, ShardError> {
-        let mut next = self.current_run().await?;
+        let (current, shard) = (self.current_run().await?, self.shard().clone());
+        // A deleted run interrupts the chain, and only its tombstone names the run before it.
+        let deleted = shard.deleted_since(&key.namespace_id, &key.workflow_id, request.earliest());
+        let before_deleted =
+            (deleted.await?.into_iter()).map(|(_, taken)| RunId::new(taken.predecessor));
+        let mut unread = Vec::from_iter(before_deleted.chain(current.clone()));
         let mut visited = Vec::new();
-        // After a conflict, two runs can each have taken the workflow id from the other.
-        while let Some(run_id) = next.filter(|run_id| !visited.contains(run_id)) {
+        while let Some(run_id) = unread.pop() {
+            // After a conflict, two runs can each have taken the workflow id from the other.
+            if run_id.is_empty() || visited.contains(&run_id) {
+                continue;
+            }
             if visited.len() == RUNS_MAX {
                 return Err(ShardError::Unavailable(format!(
                     "cannot deduplicate the request: the workflow has had {RUNS_MAX} runs since \
@@ -87,16 +143,16 @@ impl Txn {
                 )));
             }
             let Some(run) = self.peek(&run_id).await? else {
-                break;
+                continue;
             };
-            if closed_before(run, request.since.minus(CLOCK_SKEW_MAX)) {
-                break;
+            if closed_before(run, request.earliest()) {
+                continue;
             }
-            next = run.start.predecessor().cloned();
+            unread.extend(run.start.predecessor().cloned());
             // A run that has lost a conflict does not count: its events are reapplied to the winner,
             // which deduplicates them.
             if !run.is_displaced() && request.id.is_known_to(run) {
-                if visited.is_empty() {
+                if current.as_ref() == Some(&run_id) {
                     return Ok(None);
                 }
                 if self.is_same_request(&run_id, request).await? {

@@ -23,6 +23,8 @@ pub enum GuaranteeAction {
     CheckDatabases,
     /// Waits until the standby has confirmed on every shard.
     AwaitConfirmation,
+    /// Waits until the standby has discarded its unconfirmed writes from before a takeover.
+    AwaitDiscard,
     /// Compares all runs.
     Compare,
     /// Stores the phase in which responses wait for the standby.
@@ -85,6 +87,9 @@ impl Procedure for Guarantee {
         }
         // Responses begin to wait only for a standby that works, so a dead one causes no outage.
         steps.require(AwaitConfirmation)?;
+        // A standby that took over would act on those writes. Discarding one briefly removes the
+        // latest state of its run, so this precedes every confirmation that a caller relies on.
+        steps.require(AwaitDiscard)?;
         // Before the comparison, so that the guarantee never names a database that replaced the
         // compared one.
         steps.require(IdentifyDatabases)?;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use proto_ids::FormatLevel;
 use replication_witness::{Read, Snapshot, WitnessError};
 use replication_witness_rules::{
-    Beat, Contact, Evidence, Fitness, Health, Heartbeat, PeerCondition, Register, StoredHeartbeat,
-    beat, database_of,
+    Beat, Contact, Evidence, Fitness, Health, Heartbeat, PeerCondition, PeerSighting, Register,
+    StoredHeartbeat, beat, database_of,
 };
 use schema_store::StoreError;
 use tokio::time::{Instant, timeout_at};
@@ -150,9 +150,25 @@ impl Reading {
         self.own.stored.as_ref()?.witness_error.as_deref()
     }
 
-    /// Whether a heartbeat shows that its cluster's controller works.
-    pub fn is_recent(&self, heartbeat: &Heartbeat) -> bool {
-        heartbeat.time.abs_diff(self.taken_at_seconds) <= AGE_SECONDS_MAX
+    /// Whether this cluster's heartbeat shows that its controller works.
+    pub fn is_recent(&self, own: &Heartbeat) -> bool {
+        own.time.abs_diff(self.taken_at_seconds) <= AGE_SECONDS_MAX
+    }
+
+    /// The same for a peer's heartbeat. Its time is of another clock, so only a change of it counts.
+    pub fn is_advancing(&self, peer: &Heartbeat) -> bool {
+        self.sighting(peer).time.abs_diff(self.taken_at_seconds) <= AGE_SECONDS_MAX
+    }
+
+    fn sighting(&self, peer: &Heartbeat) -> PeerSighting {
+        let stored = self.own.stored.as_ref();
+        match stored.and_then(|stored| stored.peers.get(&peer.session)) {
+            Some(sighting) if sighting.count == peer.count => *sighting,
+            _ => PeerSighting {
+                count: peer.count,
+                time: self.taken_at_seconds,
+            },
+        }
     }
 
     /// Returns this cluster's heartbeat, unless its session has ended.
@@ -209,9 +225,13 @@ impl Reading {
                 Beat::Advance => None,
                 Beat::Publish | Beat::Restart => self.witness_error().map(str::to_owned),
             };
+            let members = deps.members();
+            let peers = members.iter().filter_map(|one| self.peer_heartbeat(one));
+            let peers = peers.map(|peer| (peer.session.clone(), self.sighting(&peer)));
             let stored = StoredHeartbeat {
                 heartbeat: next.clone(),
                 witness_error,
+                peers: peers.collect(),
             };
             self.own.replace(deps, &stored).await?;
         }
@@ -294,6 +314,7 @@ pub(super) async fn store_error(
             let next = StoredHeartbeat {
                 heartbeat: stored.heartbeat.clone(),
                 witness_error,
+                peers: Default::default(),
             };
             own.replace(deps, &next).await
         }

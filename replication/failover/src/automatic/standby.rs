@@ -76,7 +76,7 @@ impl Protection {
         };
         let register = reading.of(member).register.value;
         let theirs = reading.peer_heartbeat(member);
-        let theirs = theirs.filter(|heartbeat| reading.is_recent(heartbeat));
+        let theirs = theirs.filter(|heartbeat| reading.is_advancing(heartbeat));
         let evidence = Evidence {
             register: register.as_ref(),
             session: theirs.as_ref().map(|heartbeat| heartbeat.session.as_str()),

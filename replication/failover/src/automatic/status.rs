@@ -227,7 +227,7 @@ impl Assessment {
         !member.is_active()
             && reading
                 .peer_heartbeat(member)
-                .is_some_and(|heartbeat| !reading.is_recent(&heartbeat))
+                .is_some_and(|heartbeat| !reading.is_advancing(&heartbeat))
     }
 
     fn describe(&self, member: &Member) -> AutomaticFailover {

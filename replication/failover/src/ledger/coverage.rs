@@ -352,6 +352,7 @@ async fn ask_source(
         namespace_id: coverage.namespace_id.clone(),
         cluster_name: remotes.clusters().current_name().to_string(),
         source_version: coverage.source_version,
+        drained_only: false,
     });
     let call = async { peer::client(remotes, source)?.get_delivery(request).await };
     let delivery = peer::within(CALL_TIMEOUT, source, call).await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use namespaces::Namespace;
-use proto_failover::meridian::failover::v1::GetDeliveryResponse;
+use proto_failover::meridian::failover::v1::{GetDeliveryRequest, GetDeliveryResponse};
 use proto_ids::{
     ClusterName,
     mutant::{self, Mutant},
@@ -18,18 +18,35 @@ use crate::{context::FailoverDeps, error::FailoverError};
 const ACKNOWLEDGEMENT_POLLS: usize = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// How to count the tasks that a shard has dropped because their reader was away for too long.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dropped {
+    /// The caller has compared the runs instead.
+    Verified,
+    /// They are outstanding until the backfill has ended.
+    NotDelivered,
+}
+
 /// Reports whether `target` has every write that this cluster had at the last failover.
 pub(crate) async fn report(
     deps: &FailoverDeps,
     namespace: &Namespace,
     target: &ClusterName,
-    source_version: i64,
+    request: &GetDeliveryRequest,
 ) -> Result<GetDeliveryResponse, FailoverError> {
+    let source_version = request.source_version;
+    if request.drained_only {
+        return Ok(GetDeliveryResponse {
+            is_drained: source_version < namespace.failover_version.get()
+                && is_drained(deps, namespace, target, Dropped::NotDelivered).await,
+            ..Default::default()
+        });
+    }
     let (clusters, verifications) = (&deps.cluster().clusters, &deps.cluster().verifications);
     let results = verifications.load(clusters, target).await?;
     let is_delivered = mutant::is(Mutant::LedgerCompleteEarly)
         || (results.is_complete_since_failover(namespace)
-            && is_drained(deps, namespace, target).await);
+            && is_drained(deps, namespace, target, Dropped::Verified).await);
     let here = clusters.current_name();
     Ok(GetDeliveryResponse {
         cluster_id: clusters.current().cluster_id.clone(),
@@ -40,11 +57,17 @@ pub(crate) async fn report(
         } else {
             0
         },
+        is_drained: false,
     })
 }
 
 /// Verification compares histories. It sees neither buffered events nor the attempts of activities.
-async fn is_drained(deps: &FailoverDeps, namespace: &Namespace, target: &ClusterName) -> bool {
+async fn is_drained(
+    deps: &FailoverDeps,
+    namespace: &Namespace,
+    target: &ClusterName,
+    dropped: Dropped,
+) -> bool {
     let shards = &deps.cluster().shards;
     let read = async || {
         let request = GetShardReplicationStatusRequest {
@@ -80,10 +103,10 @@ async fn is_drained(deps: &FailoverDeps, namespace: &Namespace, target: &Cluster
     let is_acknowledged = |now: &[ShardStatus]| {
         first.iter().zip(now).all(|(then, now)| {
             !now.remotes.is_empty()
-                && now
-                    .remotes
-                    .iter()
-                    .all(|reader| then.max_task_id <= reader.acked_task_id)
+                && now.remotes.iter().all(|reader| {
+                    then.max_task_id <= reader.acked_task_id
+                        && (dropped == Dropped::Verified || !reader.needs_resync)
+                })
         })
     };
     if is_acknowledged(&first) {

@@ -9,6 +9,7 @@ use super::{
     executor::{self, Actions},
     row::{Change, NamespaceRow},
     standby::Standby,
+    unconfirmed,
 };
 use crate::{local::LocalCluster, operation::conclusion::Conclusion};
 
@@ -45,6 +46,9 @@ impl Actions<GuaranteeAction> for Standby<'_> {
                 }
             }
             GuaranteeAction::AwaitConfirmation => self.await_confirmation().await,
+            GuaranteeAction::AwaitDiscard => {
+                unconfirmed::await_discarded(self.cluster, row.current(), &self.name).await
+            }
             GuaranteeAction::Compare => self.compare().await,
             GuaranteeAction::StoreEnforced => {
                 let evidence = match row.current().synchronous().map(|sync| sync.phase) {

@@ -240,7 +240,10 @@ impl Actions<HandoverAction> for Handover {
         row: &mut NamespaceRow,
     ) -> Result<(), Conclusion> {
         match action {
-            HandoverAction::Forecast => self.forecast().await,
+            HandoverAction::Forecast => {
+                self.forecast().await?;
+                super::unconfirmed::await_discarded(&self.cluster, row.current(), &self.to).await
+            }
             HandoverAction::CatchUp if self.completeness.is_none() => Ok(()),
             HandoverAction::CatchUp => Ok(self.check.catch_up().await?),
             HandoverAction::PauseWrites => self.pause_writes(row).await,

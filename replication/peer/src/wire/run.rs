@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cluster_core::{
-    BufferedEvents, MutableState, NonHistoryState, VersionItem,
+    BufferedEvents, MutableState, NonHistoryState, RemoteReceipts, VersionItem,
     component::{
         callback::{SettledCallback, SettledCallbacks},
         nexus::OperationAttempts,
@@ -28,6 +28,7 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             .or_default()
             .push(*event_id);
     }
+    let receipts = &run.execution_info.receipts;
     let state = RunState {
         create_request_id: run.start.request_id.clone(),
         cancel_request_id: run
@@ -54,6 +55,8 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
         repair_time: run.execution_info.repair_time.nanos(),
         deletion_version: run.execution_info.deletion_version.get(),
         buffered: run.buffered_events().map(buffered_to_wire),
+        receipts: receipts.clone(),
+        receipts_version: receipts.first().map_or(0, |_| run.last_version().get()),
         checkpoints: Vec::new(),
     };
     (state != RunState::default()).then_some(state)
@@ -81,6 +84,10 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
         base: state.base.as_ref().map(BaseRun::from_replica),
         repair_time: Timestamp::from_nanos(state.repair_time),
         deletion_version: state.deletion_version.into(),
+        receipts: RemoteReceipts {
+            receipts: state.receipts.clone(),
+            last_version: state.receipts_version.into(),
+        },
         buffered: state.buffered.as_ref().map(buffered_from_wire),
         reapplied: keys.take(REAPPLIED_MAX).collect(),
         callbacks: state

@@ -3,10 +3,10 @@
 //! No commit stores such events, so their entries are stored before the task is acknowledged.
 
 use cluster_core::{EventBatch, VersionItem};
-use proto_failover::meridian::failover::v1::LedgerEntry;
+use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry, SideEffect};
 use proto_ids::RunKey;
-use replication_ndc::ledger::{Delivery, LateEvent, Place, erased_entry};
-use replication_peer::{ledger::copy_to_writer, wire::ErasedEvents};
+use replication_ndc::ledger::{LateEvent, Place, erased_entry};
+use replication_peer::{dlq::unavailable, ledger::copy_to_writer, wire::ErasedEvents};
 use tonic::Status;
 
 use super::{holds, lateness::is_late, runs};
@@ -27,20 +27,9 @@ impl Applier {
             is_late(&at.namespace, batch.version(), &here)
                 && here.clusters.cluster_of(batch.version()) == at.source
         });
-        let entries = late.flat_map(|batch| &batch.events).filter_map(|event| {
-            let late = LateEvent {
-                event,
-                run_id: &key.run_id,
-                place: Place::DeletedRun,
-                delivery: Delivery::Unneeded,
-                scheduled: None,
-                started: None,
-                shares_scheduled: false,
-                ran_on_winner: false,
-                may_be_repeated: false,
-                is_unfinished_task: false,
-            };
-            late.entry(&[])
+        let events = late.flat_map(|batch| &batch.events);
+        let entries = events.filter_map(|event| {
+            LateEvent::without_run(event, &key.run_id, Place::DeletedRun).entry(&[])
         });
         self.store_and_copy(at, key, entries.collect()).await
     }
@@ -59,6 +48,15 @@ impl Applier {
         {
             return Ok(());
         }
+        // The writer has listed the events of a run that it discarded as unconfirmed.
+        if at.namespace.is_fenced(version) {
+            let (ledger, workflow_id) = (&self.deps().ledger, key.workflow_id.as_str());
+            let listed = ledger.list_workflow(&key.namespace_id, workflow_id).await;
+            let is_of_run = |entry: &LedgerEntry| entry.run_id == key.run_id.as_str();
+            if listed.map_err(unavailable)?.iter().any(is_of_run) {
+                return Ok(());
+            }
+        }
         let run = runs::load(&at.shard, key).await?;
         if run.is_some_and(|run| holds(&run, erased.last)) {
             return Ok(());
@@ -67,7 +65,12 @@ impl Applier {
             event_id: erased.first,
             version,
         };
-        let entry = erased_entry(&key.run_id, first);
+        let mut entry = erased_entry(&key.run_id, first);
+        if at.namespace.is_fenced(version) {
+            // No worker has received a task from those events.
+            entry.set_disposition(Disposition::Unconfirmed);
+            entry.set_side_effect(SideEffect::Unspecified);
+        }
         self.store_and_copy(at, key, vec![entry]).await
     }
 

@@ -1,11 +1,11 @@
 //! The transaction that replaces a run's history, state, tasks and current pointer.
 
 use cluster_core::{
-    BranchDigest, BranchToken, EventBatch, MutableState, NonHistoryState, Task, VersionItem,
-    request::is_reappliable,
+    BranchDigest, BranchToken, DecisionContext, EventBatch, MutableState, NonHistoryState, Task,
+    VersionItem, request::is_reappliable,
 };
 use cluster_shard::{ShardError, Txn};
-use proto_ids::{EventId, FailoverVersion, RunId};
+use proto_ids::{EventId, FailoverVersion, RunId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::Reappliable;
 
@@ -165,15 +165,9 @@ fn build(
     here: &LocalCluster,
 ) -> Result<(MutableState, Vec<Task>), ApplyError> {
     let is_active = txn.namespace().is_active_in(&here.name);
-    let (context, key) = (txn.decision_context(), &plan.local.key);
+    let context = txn.decision_context();
     let ctx = context.borrowed();
-    let branch = BranchToken {
-        tree_id: key.run_id.to_string(),
-        branch_id: ctx.seed.uuid(0),
-        ancestors: Vec::new(),
-    };
-    let (mut run, _) = MutableState::replay(key.clone(), branch, batches, ctx.limits)?;
-    run.sync_non_history(plan.remote.non_history.clone());
+    let mut run = replay(&ctx, &plan.local.key, batches, plan.remote)?;
     if let Some(latest) = latest {
         let last_shared = last_shared_event(plan, latest, &run);
         run.keep_activity_state(latest, last_shared);
@@ -212,6 +206,23 @@ fn build(
         tasks.extend(run.resend_activities());
     }
     Ok((run, tasks))
+}
+
+/// Builds a run on a new branch from `batches`, with the state outside the history that `remote` has.
+pub(super) fn replay(
+    ctx: &DecisionContext<'_>,
+    key: &RunKey,
+    batches: Vec<EventBatch>,
+    remote: &RemoteCopy,
+) -> Result<MutableState, ApplyError> {
+    let branch = BranchToken {
+        tree_id: key.run_id.to_string(),
+        branch_id: ctx.seed.uuid(0),
+        ancestors: Vec::new(),
+    };
+    let (mut run, _) = MutableState::replay(key.clone(), branch, batches, ctx.limits)?;
+    run.sync_non_history(remote.non_history.clone());
+    Ok(run)
 }
 
 /// Deletes the orphans and decides which run is current. Returns the events of displaced runs.

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::apply::{
     context::{Applier, ApplyTarget},
-    status,
+    fence, status,
 };
 
 /// The most successors that are deleted with a copy. Verification finds any others.
@@ -323,7 +323,8 @@ fn keep_local_tail(local: &LocalCopy, remote: &mut RemoteCopy) {
     }
 }
 
-fn missing_events(
+/// The requests that only the local copies have, except for unconfirmed ones.
+pub(super) fn missing_events(
     at: &ApplyTarget,
     local: &LocalCopy,
     orphans: &[LocalCopy],
@@ -344,7 +345,13 @@ fn missing_events(
         unplaced.extend(orphan.branches.iter().cloned());
         unplaced.push(buffered(orphan));
     }
-    let mut missing = kept.missing_events(&local.branches);
+    let mut branches = local.branches.clone();
+    if at.namespace.is_active_in(&at.source) {
+        for branch in branches.iter_mut().chain(&mut unplaced) {
+            fence::remove_unconfirmed(&at.namespace, &mut branch.events);
+        }
+    }
+    let mut missing = kept.missing_events(&branches);
     missing.extend(kept.missing_by_content(&unplaced));
     missing
 }

@@ -3,6 +3,8 @@
 //! A session lasts while the cluster can vouch that neither has gone back in time. A register names
 //! the sessions in which it was armed, and authorises nothing in a later one.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// A cluster that was out of contact for longer could have missed both a change and a restore.
@@ -37,6 +39,18 @@ pub struct StoredHeartbeat {
     /// Why it does not advance. Only one frontend writes heartbeats, but each reports the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness_error: Option<String>,
+    /// When the heartbeat of each peer last advanced, by its session.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub peers: BTreeMap<String, PeerSighting>,
+}
+
+/// The last change of a peer's heartbeat that this cluster has seen.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct PeerSighting {
+    /// The heartbeat's count.
+    pub count: u64,
+    /// When this cluster first read that count, by its own clock, in seconds since the epoch.
+    pub time: i64,
 }
 
 /// A period without heartbeats in which members of the witness kept responding, as they do in an

@@ -13,7 +13,7 @@ mod register;
 
 pub use decide::{Obstacle, Step, Verdict, armed_register, decide, verdict};
 pub use heartbeat::{
-    Beat, Contact, Health, Heartbeat, Lineage, StoredHeartbeat, beat, database_of,
+    Beat, Contact, Health, Heartbeat, Lineage, PeerSighting, StoredHeartbeat, beat, database_of,
 };
 pub use input::{Evidence, Fitness, Mode, PeerCondition, Row};
 pub use register::{Register, State};

@@ -26,6 +26,7 @@ pub(super) fn contradiction(entry: &LedgerEntry, surviving: &Histories) -> Optio
         Disposition::Reapplied => workflow.against_reapplied(entry),
         Disposition::Superseded => workflow.against_superseded(entry),
         Disposition::Discarded => workflow.against_discarded(entry),
+        Disposition::Unconfirmed => workflow.against_unconfirmed(entry),
     }
 }
 
@@ -85,6 +86,11 @@ impl<'a> Workflow<'a> {
         } else {
             is_progress(entry).then_some("discarded, but it is no request, and its run exists")
         }
+    }
+
+    fn against_unconfirmed(&self, entry: &LedgerEntry) -> Option<&'static str> {
+        let run = self.run(&entry.run_id)?;
+        (run.has_event_of(entry)).then_some("unconfirmed, but in the history")
     }
 
     fn run(&self, id: &str) -> Option<Run<'a>> {

@@ -257,6 +257,7 @@ impl Outline {
         });
         // Clients that stay with the lost cluster would retry indefinitely.
         let workload = workload.chain(survivors.map(|names| format!("clients = {names:?}\n")));
+        let workload = workload.chain(has_witness.then(|| "effects = true\n".to_owned()));
         let steps = script.steps.iter().map(|step| format!("  {{ {step} }},\n"));
         format!(
             "name = \"random\"\n\

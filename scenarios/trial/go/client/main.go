@@ -8,16 +8,49 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"log"
 	"os"
+	"reflect"
 	"strings"
+	"time"
 
+	"go.temporal.io/api/serviceerror"
 	"go.temporal.io/sdk/client"
+	"google.golang.org/genproto/googleapis/rpc/code"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 )
 
-func call(temporal client.Client, taskQueue, method, workflowID, argument string) (value any, err error) {
+func callRPC(ctx context.Context, temporal client.Client, namespace, rpc string, fields []byte) (any, error) {
+	method := reflect.ValueOf(temporal.OperatorService()).MethodByName(rpc)
+	if !method.IsValid() {
+		method = reflect.ValueOf(temporal.WorkflowService()).MethodByName(rpc)
+	}
+	request := reflect.New(method.Type().In(1).Elem())
+	if err := protojson.Unmarshal(fields, request.Interface().(proto.Message)); err != nil {
+		return nil, err
+	}
+	if field := request.Elem().FieldByName("Namespace"); field.IsValid() && field.IsZero() {
+		field.SetString(namespace)
+	}
+	timeout := 10 * time.Second
+	if strings.HasPrefix(rpc, "Poll") || rpc == "GetWorkflowExecutionHistory" || rpc == "ExecuteMultiOperation" {
+		timeout = 70 * time.Second
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	results := method.Call([]reflect.Value{reflect.ValueOf(ctx), request})
+	if err, failed := results[1].Interface().(error); failed {
+		return nil, err
+	}
+	response, err := protojson.Marshal(results[0].Interface().(proto.Message))
+	return json.RawMessage(response), err
+}
+
+func call(temporal client.Client, namespace, taskQueue, method, workflowID, argument string) (value any, err error) {
 	ctx := context.Background()
 	switch method {
 	case "start":
@@ -45,6 +78,8 @@ func call(temporal client.Client, taskQueue, method, workflowID, argument string
 		err = encoded.Get(&value)
 	case "result":
 		err = temporal.GetWorkflow(ctx, workflowID, "").Get(ctx, &value)
+	case "rpc":
+		return callRPC(ctx, temporal, namespace, workflowID, must(base64.StdEncoding.DecodeString(argument)))
 	default:
 		err = fmt.Errorf("unknown method %s", method)
 	}
@@ -76,8 +111,9 @@ func main() {
 		temporal := clients[namespace]
 		go func() {
 			response := map[string]any{"number": number}
-			if value, err := call(temporal, taskQueue, method, workflowID, argument); err != nil {
+			if value, err := call(temporal, namespace, taskQueue, method, workflowID, argument); err != nil {
 				response["error"] = fmt.Sprintf("%T: %v", err, err)
+				response["code"] = code.Code(serviceerror.ToStatus(err).Code()).String()
 			} else {
 				response["value"] = value
 			}

@@ -20,6 +20,8 @@ pub(super) struct Planned {
     pub kept: i64,
     again: Vec<Again>,
     pub side_branch_only: i64,
+    /// The events that are discarded, because they were not confirmed before a takeover.
+    pub unconfirmed: i64,
     /// Whether a run that has ended on the winning side goes on as a new one.
     reopens: bool,
     pub buffered: usize,
@@ -38,8 +40,19 @@ impl Planned {
             kept: lacking.last.event_id.get() - lacking.shared.event_id.get(),
             again: Vec::new(),
             side_branch_only: 0,
+            unconfirmed: 0,
             reopens: false,
             buffered: run.buffered,
+        }
+    }
+
+    /// Of events that were not confirmed before a takeover.
+    pub(super) fn unconfirmed(run: &Run, lacking: &Lacking, wins: &str) -> Self {
+        let all = Self::kept(run, lacking, wins);
+        Self {
+            kept: 0,
+            unconfirmed: all.kept,
+            ..all
         }
     }
 
@@ -79,6 +92,7 @@ impl Planned {
         let kinds = Vec::from_iter(kinds).join(", ");
         let fates = [
             (self.kept, "kept".to_owned()),
+            (self.unconfirmed, "discarded as unconfirmed".to_owned()),
             (
                 self.count(Fate::DeliveredAgain) as i64,
                 format!("reapplied ({kinds})"),

@@ -92,21 +92,10 @@ impl Side {
         Ok(found)
     }
 
-    /// Like [`Self::run`], with the event that this cluster will write before it stores the
-    /// unconfirmed events of the `late` runs.
-    pub(super) async fn run_after_claim(
-        &self,
-        workflow_id: &str,
-        run_id: &str,
-        late: &[Run],
-    ) -> anyhow::Result<Option<Run>> {
-        let mut found = self.run(workflow_id, run_id).await?;
-        if let (Some(run), Some(fenced)) = (&mut found, self.view.fenced_version) {
-            for late in late {
-                run.predict_claim(late, fenced.into(), self.view.failover_version.into());
-            }
-        }
-        Ok(found)
+    /// Whether this cluster has the other one discard these events, because it took over before it
+    /// had confirmed them.
+    pub(super) fn discards(&self, lacking: &Lacking) -> bool {
+        self.view.fenced_version == Some(lacking.last.version.get())
     }
 
     /// A run, or without a run id the current one; none when it is not here.

@@ -3,34 +3,12 @@
 use proto_ids::EventId;
 use proto_messages::temporal::api::{activity::v1::ActivityOptions, common::v1::RetryPolicy};
 
-use super::{ActivityInfo, Armed, attempt::changed, record::item_key};
+use super::{ActivityInfo, Armed, record::item_key};
 use crate::{
-    Limits, MutableState, Refusal,
-    decision::Decision,
-    request::Decide,
+    Limits, MutableState,
     task::{Task, TaskKind},
     transition::Applied,
 };
-
-/// Replicates an activity's state under the current failover version, so that it replaces every
-/// state of an earlier version. The attempt and its token stay valid.
-#[derive(Clone, Copy, Debug)]
-pub struct ClaimActivity {
-    /// The activity.
-    pub scheduled_event_id: EventId,
-}
-
-impl Decide for ClaimActivity {
-    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
-        let version = decision.version();
-        // Adopting the previous cluster's buffered events may just have ended it.
-        if let Some(activity) = decision.ms.activities.0.get_mut(&self.scheduled_event_id) {
-            activity.version = version;
-            changed(decision, self.scheduled_event_id);
-        }
-        Ok(())
-    }
-}
 
 impl MutableState {
     /// Takes over the in-flight state of an activity from another cluster. `None` when it is older than what is known here,

@@ -24,29 +24,34 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// Returns the run that a close event starts: by continue-as-new, a retry or a cron schedule.
+pub fn successor_of(event: &HistoryEvent) -> Option<&str> {
+    use Attributes as A;
+    let run_id = match event.attributes.as_ref()? {
+        A::WorkflowExecutionCompletedEventAttributes(a) => &a.new_execution_run_id,
+        A::WorkflowExecutionFailedEventAttributes(a) => &a.new_execution_run_id,
+        A::WorkflowExecutionTimedOutEventAttributes(a) => &a.new_execution_run_id,
+        A::WorkflowExecutionContinuedAsNewEventAttributes(a) => &a.new_execution_run_id,
+        _ => return None,
+    };
+    (!run_id.is_empty()).then_some(run_id)
+}
+
 impl MutableState {
     fn closed_by(&mut self, event: &HistoryEvent, attributes: &Attributes, scope: &mut Scope<'_>) {
         use Attributes as A;
         use WorkflowExecutionStatus as S;
-        let (status, new_run_id) = match attributes {
-            A::WorkflowExecutionCompletedEventAttributes(a) => {
-                (S::Completed, a.new_execution_run_id.as_str())
-            }
-            A::WorkflowExecutionFailedEventAttributes(a) => {
-                (S::Failed, a.new_execution_run_id.as_str())
-            }
-            A::WorkflowExecutionTimedOutEventAttributes(a) => {
-                (S::TimedOut, a.new_execution_run_id.as_str())
-            }
-            A::WorkflowExecutionCanceledEventAttributes(_) => (S::Canceled, ""),
+        let status = match attributes {
+            A::WorkflowExecutionCompletedEventAttributes(_) => S::Completed,
+            A::WorkflowExecutionFailedEventAttributes(_) => S::Failed,
+            A::WorkflowExecutionTimedOutEventAttributes(_) => S::TimedOut,
+            A::WorkflowExecutionCanceledEventAttributes(_) => S::Canceled,
             A::WorkflowExecutionTerminatedEventAttributes(a) => {
                 self.execution_info.0.ended_by_conflict =
                     a.identity == SERVER && a.reason == VERSION_CONFLICT;
-                (S::Terminated, "")
+                S::Terminated
             }
-            A::WorkflowExecutionContinuedAsNewEventAttributes(a) => {
-                (S::ContinuedAsNew, a.new_execution_run_id.as_str())
-            }
+            A::WorkflowExecutionContinuedAsNewEventAttributes(_) => S::ContinuedAsNew,
             _ => return,
         };
         let at = event_time(event);
@@ -61,7 +66,7 @@ impl MutableState {
         self.execution_info.0.close_batch_first_event_id = scope.batch_first;
         self.execution_info.0.workflow_task = None;
         self.execution_info.0.sticky = None;
-        self.continued_by(new_run_id);
+        self.continued_by(successor_of(event).unwrap_or_default());
         scope.now(event, TaskKind::Close);
         scope.now(event, TaskKind::Visibility);
         scope.at(

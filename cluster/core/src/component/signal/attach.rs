@@ -17,7 +17,7 @@ use crate::{MutableState, Refusal, Reply, decision::Decision, event::Attributes,
 const PREFIX: &str = "start:";
 
 /// The key under which an attached request id is kept.
-pub(super) fn attached_key(request_id: &str) -> String {
+pub fn attached_key(request_id: &str) -> String {
     format!("{PREFIX}{request_id}")
 }
 

@@ -13,6 +13,11 @@ impl SignalRequestIds {
     pub fn contains(&self, id: &str) -> bool {
         self.0.contains_key(id)
     }
+
+    /// Returns the ids, in no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
 }
 
 impl FromIterator<String> for SignalRequestIds {

@@ -135,7 +135,7 @@ pub(super) async fn refresh(host: &Host, call: &Call, name: &str) -> Result<Depl
         }
         Ok(())
     };
-    store::edit(host, call, apply).await?;
+    store::maintain(host, call, apply).await?;
     store::read(host, call).await
 }
 

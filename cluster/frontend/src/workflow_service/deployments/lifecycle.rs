@@ -12,8 +12,8 @@ use tonic::Status;
 use super::{disabled, drainage, store, task_queues};
 use crate::{
     edge::{Call, Serve},
-    frontend::{Host, Ids},
-    validate,
+    frontend::{Host, NewId},
+    refusal, validate,
 };
 
 /// The version that is deleted to make room for a new one, if the deployment is full.
@@ -62,9 +62,9 @@ impl Surplus {
 }
 
 impl Serve for CreateWorkerDeploymentRequest {
-    fn identify(&mut self, ids: &Ids) {
+    fn identify(&mut self, new_id: NewId<'_>) {
         if self.request_id.is_empty() {
-            self.request_id = ids.make();
+            self.request_id = new_id();
         }
     }
 
@@ -84,9 +84,9 @@ impl Serve for CreateWorkerDeploymentRequest {
 }
 
 impl Serve for CreateWorkerDeploymentVersionRequest {
-    fn identify(&mut self, ids: &Ids) {
+    fn identify(&mut self, new_id: NewId<'_>) {
         if self.request_id.is_empty() {
-            self.request_id = ids.make();
+            self.request_id = new_id();
         }
     }
 
@@ -142,6 +142,15 @@ impl Serve for DeleteWorkerDeploymentVersionRequest {
         let limits = host.limits(call.namespace.name.as_str());
         let version =
             validate::requested_version(self.deployment_version.as_ref(), &self.version, limits)?;
+        let manager = host.manager_for(&call.headers);
+        if (manager
+            .changed_by_call()
+            .await
+            .map_err(refusal::of_change)?)
+        .is_some()
+        {
+            return Ok(Default::default());
+        }
         let all = match self.skip_drainage {
             true => store::read(host, call).await?,
             false => drainage::refresh_for_deletion(host, call, &version).await?,

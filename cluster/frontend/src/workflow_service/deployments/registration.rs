@@ -62,7 +62,7 @@ impl Registration {
             return Ok(());
         }
         let others = host.registrations.take(&self.namespace_id);
-        store::edit(host, call, |editor| {
+        store::maintain(host, call, |editor| {
             surplus.delete(editor)?;
             editor.register(&self.version, &self.task_queue, self.kind)?;
             for other in &others {

@@ -31,6 +31,15 @@ struct RoutingChange<'a> {
     ignore_missing_task_queues: bool,
 }
 
+/// What a change of the routing returns. The call's receipt keeps it.
+#[derive(prost::Message)]
+struct Rerouted {
+    #[prost(message, optional, tag = "1")]
+    previous: Option<RoutingConfig>,
+    #[prost(bytes = "bytes", tag = "2")]
+    conflict_token: Bytes,
+}
+
 impl RoutingChange<'_> {
     /// Returns the previous routing and the new conflict token.
     async fn apply(&self, host: &Host, call: &Call) -> Result<(RoutingConfig, Bytes), Status> {
@@ -52,7 +61,7 @@ impl RoutingChange<'_> {
             true => Surplus::find(host, call, &target).await?,
             false => Surplus::default(),
         };
-        store::edit(host, call, |editor| {
+        let rerouted = store::edit(host, call, |editor| {
             surplus.delete(editor)?;
             match (self.allow_no_pollers, is_versioned) {
                 (true, true) => editor.ensure_version(&target)?,
@@ -73,9 +82,16 @@ impl RoutingChange<'_> {
             if is_missing_queues && holder.as_ref() != Some(&target) {
                 return Err(missing_task_queues(role, &version::id(&target)));
             }
-            Ok((previous, editor.get(name)?.conflict_token().into()))
-        })
-        .await
+            Ok(Rerouted {
+                previous: Some(previous),
+                conflict_token: editor.get(name)?.conflict_token().into(),
+            })
+        });
+        let rerouted = rerouted.await?;
+        Ok((
+            rerouted.previous.unwrap_or_default(),
+            rerouted.conflict_token,
+        ))
     }
 }
 

@@ -2,7 +2,8 @@
 
 use cluster_deployments::{Deployments, Editor, Error, Limits};
 use cluster_rpc::status;
-use namespaces::{HostView, Namespace, WriteRight};
+use namespaces::{HostView, Manager, Namespace, WriteRight};
+use prost::Message;
 use proto_ids::FormatLevel;
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use tonic::Status;
@@ -28,25 +29,42 @@ pub(super) async fn read(host: &Host, call: &Call) -> Result<Deployments, Status
     Ok(stored.map_err(refusal::of_change)?.deployments.clone())
 }
 
-/// Applies a change atomically. `change` runs again after a concurrent write.
-pub(super) async fn edit<T: Send>(
+/// Applies the change that a client has asked for, atomically and once. `change` runs again after a
+/// concurrent write.
+pub(super) async fn edit<T: Message + Default>(
     host: &Host,
     call: &Call,
     change: impl Fn(&mut Editor) -> Result<T, Error> + Sync,
 ) -> Result<T, Status> {
-    let edited = host
-        .manager
-        .edit_deployments(&call.namespace.id, |namespace, now| {
-            check_writable(host, namespace)?;
-            let mut editor = Editor::new(
-                &namespace.deployments,
-                namespace.failover_version,
-                now,
-                limits(host, call),
-            );
-            let value = change(&mut editor).map_err(to_status)?;
-            Ok((editor.finish(), value))
-        });
+    edit_with(&host.manager_for(&call.headers), host, call, change).await
+}
+
+/// Like [`edit`], for a change that the server makes beside the client's call.
+pub(super) async fn maintain(
+    host: &Host,
+    call: &Call,
+    change: impl Fn(&mut Editor) -> Result<(), Error> + Sync,
+) -> Result<(), Status> {
+    edit_with(&host.manager, host, call, change).await
+}
+
+async fn edit_with<T: Message + Default>(
+    manager: &Manager,
+    host: &Host,
+    call: &Call,
+    change: impl Fn(&mut Editor) -> Result<T, Error> + Sync,
+) -> Result<T, Status> {
+    let edited = manager.edit_deployments(&call.namespace.id, |namespace, now| {
+        check_writable(host, namespace)?;
+        let mut editor = Editor::new(
+            &namespace.deployments,
+            namespace.failover_version,
+            now,
+            limits(host, call),
+        );
+        let value = change(&mut editor).map_err(to_status)?;
+        Ok((editor.finish(), value))
+    });
     edited.await.map_err(refusal::of_change)?
 }
 

@@ -32,7 +32,7 @@ pub async fn reverse(
     };
     key.run_id = token.run_id.as_str().into();
     let extent = super::extent(&shard, &key).await?;
-    let branch = super::branch_of(&shard, &extent, &token).await?;
+    let branch = super::branch::find(&shard, &extent, &mut token).await?;
     let last = EventId::new(token.next_event_id);
     let size = super::page_size(api_request.maximum_page_size);
     let page = shard

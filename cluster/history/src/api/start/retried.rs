@@ -43,7 +43,8 @@ pub(super) async fn find(
     Ok(is_retried.then(|| Started::existing(current, true)))
 }
 
-/// Returns the response if another attempt of a gateway reached a run before the current one.
+/// Returns the response if another attempt of a gateway reached a run before the current one, or
+/// a run that has been deleted.
 pub(super) async fn in_earlier_run(
     txn: &mut Txn,
     params: &StartParams,
@@ -52,8 +53,18 @@ pub(super) async fn in_earlier_run(
     let Some(since) = params.duplicates_since else {
         return Ok(None);
     };
-    let Some(run_id) = Box::pin(txn.earlier_taker(PossibleDuplicate { id, since })).await? else {
-        return Ok(None);
+    let (key, request) = (&params.key, PossibleDuplicate { id, since });
+    let Some(run_id) = Box::pin(txn.earlier_taker(key, request)).await? else {
+        let deleted = Box::pin(txn.shard().deleted_taker(key, request)).await?;
+        return Ok(deleted.map(|run_id| Started {
+            first_run_id: run_id.clone(),
+            run_id,
+            is_new: false,
+            is_repeated: true,
+            attached_request_id: None,
+            status: Running,
+            task: None,
+        }));
     };
     let request_id = &params.policies.request_id;
     let run = txn.peek(&run_id).await?.ok_or(HistoryError::NoRun)?;

@@ -340,6 +340,7 @@ async fn terminate(
         }),
         external_execution: Some(poll::execution(parent)),
         child_workflow_only: true,
+        gateway_attempt: None,
     };
     deps.history
         .terminate_workflow_execution(call)

@@ -26,8 +26,24 @@ pub enum Cause {
     Retention,
 }
 
-/// A client asked for it. The run's parent, children and callbacks are notified first.
+/// A client asked this cluster for it.
 pub async fn requested(
+    deps: &ExecutorDeps,
+    shard: &Shard,
+    task: &QueuedTask,
+    mode: ExecutionMode,
+) -> Outcome {
+    // The request may never have been confirmed. The cluster that took over deletes the run if it
+    // was, and otherwise has this cluster discard the request.
+    let namespace = deps.registry.by_id(&task.run.namespace_id);
+    if namespace.is_some_and(|namespace| namespace.is_fenced(task.task.version)) {
+        return inherited(deps, shard, task, mode).await;
+    }
+    carry_out(deps, shard, task, mode).await
+}
+
+/// Removes the run. Its parent, children and callbacks are notified first.
+async fn carry_out(
     deps: &ExecutorDeps,
     shard: &Shard,
     task: &QueuedTask,
@@ -111,7 +127,7 @@ pub async fn inherited(
 ) -> Outcome {
     let is_requested = shard.read(&task.run, MutableState::is_deletion_requested);
     match (is_requested.await, mode) {
-        (Ok(true), ExecutionMode::Active) => requested(deps, shard, task, mode).await,
+        (Ok(true), ExecutionMode::Active) => carry_out(deps, shard, task, mode).await,
         (Ok(true), ExecutionMode::Standby) => Outcome::Park,
         (Ok(false), _) => Outcome::Done,
         (Err(error), _) => after_read(error),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use cluster_rpc::serve::{Listener, ServeOptions};
-use cluster_runtime::{Tasks, network::Listening};
+use cluster_runtime::{Env, Tasks, network::Listening};
 use futures::{FutureExt, future::BoxFuture};
 use scenarios_sim::test_env::{env, listen_on_free_port, simulate};
 use schema_store::{
@@ -20,7 +20,7 @@ use schema_store::{
 
 use super::{clients::receive, *};
 use crate::{
-    cluster::{start_configured_on, stop},
+    cluster::{start_configured_in, stop},
     gateway,
 };
 
@@ -82,6 +82,10 @@ async fn armed(options: &str) -> Sites {
 }
 
 async fn armed_with(witness: Tasks, address: &str, options: &str) -> Sites {
+    armed_in(env(), witness, address, options).await
+}
+
+async fn armed_in(east_env: Env, witness: Tasks, address: &str, options: &str) -> Sites {
     let address = format!("'{address}'");
     let (folder, webhook) = (tempfile::tempdir().unwrap(), listen_on_free_port().await);
     let secret = folder.path().join("secret");
@@ -100,7 +104,7 @@ async fn armed_with(witness: Tasks, address: &str, options: &str) -> Sites {
     .await;
     let east_database = Arc::new(Unreadable::default());
     let store = observed(MemoryStore::new().store(), east_database.clone());
-    let east = start_configured_on("east", store, |c| c.dynamic = dynamic.clone()).await;
+    let east = start_configured_in(east_env, "east", store, |c| c.dynamic = dynamic.clone()).await;
     west.connect(&east).await;
     east.connect(&west).await;
     register(&west, "orders", &["west", "east"]).await;

@@ -263,6 +263,105 @@ async fn a_repeated_start_returns_its_own_run() {
     assert_eq!((response.run_id, response.started), (run, true));
 }
 
+/// Deletes the current run of `a` in west, and waits until east has only `runs` left.
+async fn delete_current(sites: &Sites, runs: usize) {
+    let request = api::DeleteWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: workflow(),
+    };
+    let mut west = sites.west.workflows();
+    west.delete_workflow_execution(request).await.unwrap();
+    for cluster in [&sites.west, &sites.east] {
+        until("it is deleted", async || cluster.runs().await.len() == runs).await;
+    }
+}
+
+async fn start_in_west(sites: &Sites, request_id: &str) {
+    let mut request = start_request("a");
+    request.request_id = request_id.into();
+    let mut west = sites.west.workflows();
+    west.start_workflow_execution(request).await.unwrap();
+}
+
+async fn is_running_in_east(sites: &Sites) -> bool {
+    let request = api::DescribeWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        execution: workflow(),
+    };
+    let described = sites
+        .east
+        .workflows()
+        .describe_workflow_execution(request)
+        .await;
+    let info = described.unwrap().into_inner().workflow_execution_info;
+    info.unwrap().close_time.is_none()
+}
+
+#[tokio::test]
+async fn a_deleted_run_keeps_the_requests_that_it_has_taken() {
+    let sites = with_lost_responses().await;
+    let mut request = start_request("a");
+    request.request_id = "start".into();
+    request.set_workflow_id_conflict_policy(WorkflowIdConflictPolicy::TerminateExisting);
+    let mut client = sites.gateway.client();
+    let signal = async {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        sites.gateway.signal("signal").await
+    };
+    let failure = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        delete_current(&sites, 1).await;
+        fail_over_with_runs(&sites, 1).await;
+    };
+    let (started, signalled, ()) =
+        tokio::join!(client.start_workflow_execution(request), signal, failure);
+    assert!(started.unwrap().get_ref().started);
+    signalled.unwrap().unwrap();
+    assert_eq!(sites.east.runs().await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_repeat_finds_its_run_behind_a_deleted_one() {
+    let sites = with_lost_responses().await;
+    let request = api::TerminateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: workflow(),
+        ..Default::default()
+    };
+    let mut client = sites.gateway.client();
+    let failure = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        start_in_west(&sites, "second").await;
+        delete_current(&sites, 1).await;
+        start_in_west(&sites, "third").await;
+        fail_over_with_runs(&sites, 2).await;
+    };
+    let (terminated, ()) = tokio::join!(client.terminate_workflow_execution(request), failure);
+    terminated.unwrap();
+    assert!(is_running_in_east(&sites).await);
+}
+
+#[tokio::test]
+async fn a_repeated_reset_leaves_the_runs_after_its_own() {
+    let sites = with_lost_responses().await;
+    let base = close_run(&sites.west, 0, NextRun::Continued).await;
+    let request = api::ResetWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: workflow().map(|a| WorkflowExecution { run_id: base, ..a }),
+        workflow_task_finish_event_id: 5,
+        ..Default::default()
+    };
+    let mut client = sites.gateway.client();
+    let failure = async {
+        let reset = close_run(&sites.west, 0, NextRun::Continued).await;
+        fail_over_with_runs(&sites, 4).await;
+        reset
+    };
+    let (response, reset) = tokio::join!(client.reset_workflow_execution(request), failure);
+    assert_eq!(response.unwrap().into_inner().run_id, reset);
+    assert_eq!(sites.east.runs().await.len(), 4);
+}
+
 #[tokio::test]
 async fn an_update_that_a_drain_has_returned_runs_once() {
     let sites = Sites::start(|_| ()).await;
@@ -301,7 +400,7 @@ async fn a_forwarded_attempt_is_checked_against_the_runs_since_its_call() {
         let attempt = GatewayAttempt {
             received_time,
             is_repeat,
-            is_draining: false,
+            ..GatewayAttempt::default()
         };
         cluster_rpc::gateway::mark_attempt(attempt, &mut headers);
         let mut request = tonic::Request::new(update_request("id"));

@@ -35,7 +35,7 @@ async fn ledger(cluster: &Cluster, workflow_id: &str) -> GetLedgerResponse {
 }
 
 /// Omits the workflow tasks that were pending at the failover, which only its target lists.
-async fn late_entries(cluster: &Cluster, workflow_id: &str) -> Vec<LedgerEntry> {
+pub(super) async fn late_entries(cluster: &Cluster, workflow_id: &str) -> Vec<LedgerEntry> {
     let mut entries = ledger(cluster, workflow_id).await.entries;
     entries.retain(|e| {
         (e.event_type(), e.disposition()) != (E::WorkflowTaskScheduled, Disposition::Kept)

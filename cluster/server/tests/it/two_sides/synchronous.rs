@@ -3,6 +3,7 @@
 mod fence;
 mod lost_workers;
 mod running;
+mod unconfirmed;
 
 use namespaces::{DURABILITY_KEY, SYNC_PHASE_KEY};
 use proto_failover::meridian::failover::v1::PreflightRequest;
@@ -34,13 +35,17 @@ impl Cluster {
     }
 
     async fn phase(&self) -> Option<String> {
+        self.data(SYNC_PHASE_KEY).await
+    }
+
+    async fn data(&self, key: &str) -> Option<String> {
         let request = api::DescribeNamespaceRequest {
             namespace: "orders".into(),
             ..Default::default()
         };
         let described = self.workflows().describe_namespace(request).await.unwrap();
         let mut data = described.into_inner().namespace_info.unwrap().data;
-        data.remove(SYNC_PHASE_KEY)
+        data.remove(key)
     }
 
     async fn reaches_guarantee(&self) {

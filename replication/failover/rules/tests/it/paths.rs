@@ -113,6 +113,7 @@ fn a_guarantee_rests_on_a_comparison_after_responses_began_to_wait() {
     use GuaranteeAction::*;
     for procedure in [Guarantee::Establish, Guarantee::Renew] {
         let evidence = [
+            AwaitDiscard,
             IdentifyDatabases,
             Compare,
             StoreEnforced,

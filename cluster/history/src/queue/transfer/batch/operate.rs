@@ -118,6 +118,7 @@ impl Job<'_> {
                 let call = UpdateWorkflowExecutionOptionsRequest {
                     namespace_id,
                     request: Some(request),
+                    gateway_attempt: None,
                 };
                 history.update_workflow_execution_options(call).await?;
             }
@@ -159,6 +160,7 @@ impl Job<'_> {
             namespace_id: self.namespace.id.to_string(),
             execution: Some(execution.clone()),
             operation: Some(operation),
+            gateway_attempt: None,
         };
         self.deps.history.operate_activities(call).await.map(drop)
     }

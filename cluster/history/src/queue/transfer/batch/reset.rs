@@ -64,6 +64,7 @@ impl Job<'_> {
         };
         let call = ResetWorkflowExecutionRequest {
             namespace_id: self.namespace.id.to_string(),
+            gateway_attempt: None,
             request: Some(request),
         };
         self.deps.history.reset_workflow_execution(call).await?;

@@ -1,5 +1,6 @@
 //! `meridian status`, in each mode and during outages.
 
+use cluster_runtime::{Clock, SharedClock};
 use tokio::time::Instant;
 
 use super::*;
@@ -130,6 +131,29 @@ async fn a_standby_reports_a_stopped_heartbeat() {
     })
     .await;
     stop([sites.east]).await;
+}
+
+#[tokio::test]
+async fn a_standby_whose_clock_is_ahead_reports_no_stopped_heartbeat() {
+    struct Ahead(SharedClock);
+    impl Clock for Ahead {
+        fn now_nanos(&self) -> i64 {
+            self.0.now_nanos() + 30_000_000_000
+        }
+    }
+    simulate();
+    let mut ahead = env();
+    ahead.clock = Arc::new(Ahead(ahead.clock));
+    let (witness, address) = start_witness(MemoryStore::new().store()).await;
+    let sites = armed_in(ahead, witness, &address, "--observe").await;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    let is_reported = async || {
+        let problems = status(&sites.east).await["problems"].to_string();
+        problems.contains("the heartbeat of west has stopped")
+    };
+    assert!(!is_reported().await);
+    sites.west.node.kill().await;
+    until("east reports the real stop", is_reported).await;
 }
 
 #[tokio::test]
