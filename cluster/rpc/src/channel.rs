@@ -21,6 +21,7 @@ use tonic::{
 use tower::ServiceExt;
 
 use crate::{
+    keepalive::{HYPER_PING_TIMEOUT, KeepAlive, PingTimes},
     status,
     web::{WebClient, WebError},
 };
@@ -71,7 +72,7 @@ pub struct ChannelOptions {
     pub connect_timeout: Duration,
     /// A silent connection is pinged this often. Servers of the Go implementation refuse less than 10 s.
     pub ping_every: Duration,
-    /// A ping unanswered for this long ends the connection.
+    /// Silence for this long after a ping ends the connection.
     pub ping_timeout: Duration,
     /// Replaces `ping_every` in [`Channels::watched`], where a ping may take twice as long.
     pub watched_ping_every: Duration,
@@ -324,17 +325,20 @@ impl ChannelsInner {
         if host.is_empty() || endpoint.uri().port().is_none() {
             return Err(bad(&"host or port is missing"));
         }
-        let (ping_every, ping_timeout) = match pings {
-            Pings::Usual => (self.options.ping_every, self.options.ping_timeout),
-            Pings::Frequent => (
-                self.options.watched_ping_every,
-                2 * self.options.watched_ping_every,
-            ),
+        let times = match pings {
+            Pings::Usual => PingTimes {
+                every: self.options.ping_every,
+                timeout: self.options.ping_timeout,
+            },
+            Pings::Frequent => PingTimes {
+                every: self.options.watched_ping_every,
+                timeout: 2 * self.options.watched_ping_every,
+            },
         };
         let endpoint = endpoint
             .connect_timeout(self.options.connect_timeout)
-            .http2_keep_alive_interval(ping_every)
-            .keep_alive_timeout(ping_timeout)
+            .http2_keep_alive_interval(times.every)
+            .keep_alive_timeout(HYPER_PING_TIMEOUT)
             .keep_alive_while_idle(true)
             .initial_stream_window_size(self.options.window_bytes)
             .initial_connection_window_size(self.options.window_bytes);
@@ -354,7 +358,10 @@ impl ChannelsInner {
         let web = self.web.clone();
         let connector = tower::service_fn(move |_: Uri| {
             let (web, to, secured) = (web.clone(), to.clone(), secured.clone());
-            async move { connect(&web, &to, secured).await.map(TokioIo::new) }
+            async move {
+                let socket = connect(&web, &to, secured).await;
+                socket.map(|socket| TokioIo::new(KeepAlive::client(socket, times)))
+            }
         });
         Ok(endpoint.connect_with_connector_lazy(connector))
     }

@@ -11,6 +11,7 @@ pub mod deadline;
 pub mod gateway;
 pub mod guard;
 pub mod history;
+mod keepalive;
 mod links;
 pub mod matching;
 pub mod multiplex;

@@ -35,7 +35,7 @@ pub(crate) static SEPARATE_FLAG: Key<bool> = Key::new(
 pub(crate) static PING_INTERVAL: Key<Duration> = Key::new(
     "system.remoteClusterPingInterval",
     Duration::from_secs(1),
-    "How long a connection to another Meridian cluster may be silent before it is pinged, from 1s to 1m. It is reopened if the ping takes twice as long. Raise it for a proxy that limits pings, for round trips of over a second, or for a link that needs seconds to carry one request. Read when the host starts.",
+    "How long a connection to another Meridian cluster may be silent before it is pinged, from 1s to 1m. It is reopened if it then stays silent for twice as long. Raise it for a proxy that limits pings, for round trips of over a second, or for a link that needs seconds to carry one request. Read when the host starts.",
 );
 
 /// Returns the interval of pings between Meridian clusters.

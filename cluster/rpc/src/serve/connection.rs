@@ -37,7 +37,12 @@ use super::{
     paced::Paced,
     plain,
 };
-use crate::{deadline, gateway::ChainCache, multiplex};
+use crate::{
+    deadline,
+    gateway::ChainCache,
+    keepalive::{HYPER_PING_TIMEOUT, KeepAlive, PingTimes},
+    multiplex,
+};
 
 /// Enough for the first bytes of a client; whatever reads more goes around it.
 const FIRST_BYTES: usize = 64;
@@ -119,7 +124,7 @@ impl Served {
             Err(how) => return how,
         };
         let connection = Connection::new(peer, options, &self.pool);
-        let socket = Paced::new(socket, &connection);
+        let socket = kept_alive(Paced::new(socket, &connection), options);
         let (routes, shared) = (self.routes.clone(), connection.clone());
         let (gate, stop) = (self.gate.clone(), self.token.clone());
         let serves_links = options.serves_links;
@@ -260,6 +265,19 @@ async fn begun(socket: Socket, options: &ServeOptions) -> Result<BufReader<Socke
     }
 }
 
+/// A listener that also speaks HTTP/1 relies on hyper's ping timeout, because its bytes may not be
+/// frames.
+fn kept_alive(socket: Paced<BufReader<Socket>>, options: &ServeOptions) -> Socket {
+    if options.speaks_http1 {
+        return Box::new(socket);
+    }
+    let times = PingTimes {
+        every: options.ping_every,
+        timeout: options.ping_timeout,
+    };
+    Box::new(KeepAlive::server(socket, times))
+}
+
 /// HTTP/2, and where it is spoken HTTP/1, within the limits.
 fn protocol(options: &ServeOptions) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -274,12 +292,13 @@ fn protocol(options: &ServeOptions) -> auto::Builder<TokioExecutor> {
         .max_pending_accept_reset_streams(options.streams_max as usize)
         .max_header_list_size(options.header_bytes_max)
         .keep_alive_interval(Some(options.ping_every))
-        .keep_alive_timeout(options.ping_timeout)
+        .keep_alive_timeout(HYPER_PING_TIMEOUT)
         // Servers of gRPC send none.
         .auto_date_header(options.speaks_http1);
     if !options.speaks_http1 {
         return builder.http2_only();
     }
+    builder.http2().keep_alive_timeout(options.ping_timeout);
     // Counts between two requests, too.
     builder
         .http1()

@@ -82,7 +82,7 @@ pub struct ServeOptions {
     pub handshake_timeout: Duration,
     /// A connection on which nothing is received for this long is pinged.
     pub ping_every: Duration,
-    /// A ping unanswered for this long ends the connection.
+    /// Silence for this long after a ping ends the connection.
     pub ping_timeout: Duration,
     /// A connection without a call for this long is asked to go.
     pub idle_max: Option<Duration>,

@@ -4,4 +4,5 @@ mod limits;
 mod nexus;
 mod routing;
 mod serving;
+mod slow_links;
 mod web;
