@@ -328,9 +328,14 @@ impl<S: Clone> VisibilityQueue<S> {
         self.tasks.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn take(&self, most: usize) -> Vec<(RunKey, WantedRow<S>)> {
+    /// Removes up to `most` of the runs that `is_chosen` accepts.
+    pub(crate) fn take(
+        &self,
+        most: usize,
+        is_chosen: impl Fn(&RunKey) -> bool,
+    ) -> Vec<(RunKey, WantedRow<S>)> {
         let mut wanted = self.wanted.lock();
-        let taken = Vec::from_iter(wanted.extract_if(|_, _| true).take(most));
+        let taken = Vec::from_iter(wanted.extract_if(|key, _| is_chosen(key)).take(most));
         let tasks = taken.iter().map(|(_, row)| row.tasks.len());
         self.tasks.fetch_sub(tasks.sum(), Ordering::Relaxed);
         taken

@@ -36,8 +36,8 @@ pub static EXTERNAL_PAYLOADS: Key<bool> = Key::new(
 /// How long the visibility row of a new run waits for the run to close.
 pub(crate) static VISIBILITY_DELAY: Key<Duration> = Key::new(
     "history.visibilityStartDelay",
-    Duration::from_millis(250),
-    "Age at which an open run appears in lists. A run that closes sooner is listed then, with one write instead of two. 0 lists new runs without this delay; the maximum is 2s.",
+    Duration::ZERO,
+    "Age at which an open run appears in lists, at most 2s. A run that closes sooner needs one write instead of two. A program that lists the workflows it has just started can miss them.",
 );
 
 /// Overrides the number of commit lanes.

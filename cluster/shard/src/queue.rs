@@ -4,6 +4,7 @@
 //! prefix.
 
 pub(crate) mod attribute_backfill;
+mod closed_workflows;
 mod executor;
 mod recover;
 mod redispatch;

@@ -133,6 +133,9 @@ async fn admit(
             "invalid visibility query: {fault}"
         )));
     }
+    // A job that has just started or ended must count as such. A visibility store that stays behind
+    // is no reason to refuse the job.
+    host.history.await_visibility(namespace.id.as_str()).await;
     let query = jobs(division, true);
     let running = host.visibility.visibility_count(&namespace.id, &query);
     let running = running.await.map_err(refusal::of_store)?.total;

@@ -73,16 +73,6 @@ async fn a_job_acts_on_what_a_query_finds_and_is_described_and_listed() {
         let started = client.start_workflow_execution(start_request(id)).await;
         started.unwrap();
     }
-    let count = api::CountWorkflowExecutionsRequest {
-        namespace: "orders".into(),
-        query: "WorkflowId = 'a'".into(),
-    };
-    loop {
-        let counted = client.count_workflow_executions(count.clone()).await;
-        if counted.unwrap().into_inner().count == 1 {
-            break;
-        }
-    }
     let started = client.start_batch_operation(terminate("job", "WorkflowId = 'a'"));
     started.await.unwrap();
     let jobs = listed(&west, 1, State::Completed).await;
@@ -153,7 +143,6 @@ async fn one_job_runs_at_a_time_until_it_is_stopped() {
         ..terminate("slow", "")
     };
     client.start_batch_operation(slow).await.unwrap();
-    listed(&west, 1, State::Running).await;
     let second = client.start_batch_operation(terminate("second", "WorkflowId = 'a'"));
     let refused = second.await.unwrap_err();
     assert_eq!(

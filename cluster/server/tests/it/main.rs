@@ -43,6 +43,7 @@ mod standby_queries;
 mod switches;
 mod time_skipping;
 mod two_sides;
+mod visibility;
 mod workers;
 mod workflow_rules;
 mod zero_limits;

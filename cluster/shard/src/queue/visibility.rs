@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::{
     attribute_backfill::index_by_field,
+    closed_workflows::ClosedWorkflows,
     young_runs::{self, YoungRuns},
 };
 use crate::{
@@ -43,6 +44,9 @@ const REST: u32 = 10;
 /// While more batches than this wait for a retry, the oldest rows are spilled, and new rows are written slowly.
 const UNWRITTEN_BATCHES_MAX: usize = 8;
 const PAUSE_WHEN_FULL: Duration = Duration::from_secs(1);
+
+/// The most runs of one workflow that a round follows.
+const CHAIN_MAX: usize = 8;
 
 /// Writes until it is stopped; what is collected by then is left to the next owner.
 pub(crate) async fn run(
@@ -90,7 +94,7 @@ pub(crate) async fn run(
             }
         }
         let began = Instant::now();
-        work.taken = inbox.take(options.visibility_batch);
+        work.taken = inbox.take(options.visibility_batch, |_| true);
         work.young
             .release(&mut work.taken, options.visibility_batch);
         let round = async {
@@ -178,9 +182,9 @@ impl Work {
         limit < rows
     }
 
-    /// Makes rows of the runs that were taken.
-    async fn build(&mut self) {
-        let reads = self.taken.iter().map(|(key, wanted)| async {
+    /// Reads the taken runs from index `first` on.
+    async fn read(&self, first: usize) -> Vec<Result<VisibilityRecord, ReadError>> {
+        let reads = self.taken[first..].iter().map(|(key, wanted)| async {
             let version = wanted.version().get();
             // One row must not delay the rows of all namespaces.
             let shard = wanted.shard.unconfirmed();
@@ -199,13 +203,47 @@ impl Work {
                 Err(ReadError::Shard(ShardError::Corrupt(cause)))
             })
         });
-        let reads = join_all(reads).await;
+        join_all(reads).await
+    }
+
+    /// Reads the taken runs, and also takes and reads the successors of those that have closed.
+    ///
+    /// A close that was written before its successor's row would drop the workflow from the running
+    /// ones. Both are in one commit, so the successor's task is queued once the close is read.
+    async fn read_chains(&mut self) -> (Vec<Result<VisibilityRecord, ReadError>>, ClosedWorkflows) {
+        let (mut reads, mut closed) = (Vec::new(), ClosedWorkflows::default());
+        // Bounds the round, even if runs are replaced as fast as they are read.
+        for remaining in (0..CHAIN_MAX).rev() {
+            reads.extend(self.read(reads.len()).await);
+            let runs = self.taken.iter().map(|(key, _)| key);
+            closed = ClosedWorkflows::among(runs.zip(&reads));
+            if closed.is_empty() || remaining == 0 {
+                break;
+            }
+            let inbox = &self.dispatcher.visibility.0[self.writer];
+            let is_taken = |key: &RunKey| self.taken.iter().any(|(taken, _)| taken == key);
+            let mut successors =
+                inbox.take(usize::MAX, |key| closed.contains(key) && !is_taken(key));
+            if successors.is_empty() {
+                break;
+            }
+            self.young.release(&mut successors, 0);
+            self.taken.extend(successors);
+        }
+        (reads, closed)
+    }
+
+    /// Makes rows of the runs that were taken.
+    async fn build(&mut self) {
+        let (reads, closed) = self.read_chains().await;
         let mut rows = Vec::with_capacity(reads.len());
         let mut unreadable = Vec::new();
         for ((key, mut wanted), read) in std::mem::take(&mut self.taken).into_iter().zip(reads) {
             match read {
                 Ok(mut record) => {
-                    if young_runs::must_wait(&self.host, &record, &mut wanted) {
+                    if !closed.contains(&key)
+                        && young_runs::must_wait(&self.host, &record, &mut wanted)
+                    {
                         self.young.hold(key, wanted);
                         continue;
                     }

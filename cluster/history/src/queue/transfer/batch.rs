@@ -51,6 +51,9 @@ const STEP_MAX: f64 = 1_000.0;
 const ATTEMPTS_MAX: u32 = 50;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// A job then starts although visibility is behind, because operators use jobs to end an overload.
+const VISIBILITY_WAIT_MAX: Duration = Duration::from_secs(60);
+
 /// Workflows that have not ended: most operations mean no others.
 const OPEN: &str = "ExecutionStatus IN ('Running', 'Paused')";
 
@@ -191,6 +194,9 @@ impl Job<'_> {
             });
         }
         let query = self.query()?;
+        if step.is_first {
+            self.await_visibility().await?;
+        }
         let store = &self.deps.batches.visibility;
         let total = match step.is_first {
             true => {
@@ -211,6 +217,23 @@ impl Job<'_> {
             next: listed.next,
             total,
         })
+    }
+
+    /// Succeeds when lists have every run that was acknowledged before the job.
+    async fn await_visibility(&self) -> Result<(), NoPage> {
+        let namespace_id = self.namespace.id.as_str();
+        let shards_behind = self.deps.history.await_visibility(namespace_id).await;
+        if 0 < shards_behind {
+            if self.deps.batches.now().since(self.task.at) < VISIBILITY_WAIT_MAX {
+                return Err(NoPage::Later);
+            }
+            tracing::warn!(
+                job = %self.task.run, shards_behind,
+                "visibility is behind; the batch job can miss runs that are not listed yet"
+            );
+        }
+        let store = &self.deps.batches.visibility;
+        store.visibility_refresh().await.map_err(|_| NoPage::Later)
     }
 
     /// The job's query, and what the operation means of it.
