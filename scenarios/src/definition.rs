@@ -69,7 +69,7 @@ pub struct Limits {
     pub rto: Option<Span>,
     /// Maximum time without a successful write while clients keep trying.
     pub write_pause: Option<Span>,
-    /// Whether every start and signal, and every patient call of `workload.effects`, must succeed on its first attempt.
+    /// Whether every start and signal must succeed on its first attempt. With `workload.effects`, it applies to the calls through the gateway instead.
     #[serde(default)]
     pub no_failed_calls: bool,
     /// Maximum latency of a signal or Nexus operation in another namespace; see `workload.neighbours`.

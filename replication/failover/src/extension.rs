@@ -23,7 +23,7 @@ use proto_services::{
         replication_extension_service_server::ReplicationExtensionService,
     },
 };
-use replication_peer::{dlq::ReplicationDlq, remotes, replaced::ReplacedCopies, tally};
+use replication_peer::{remotes, replaced::ReplacedCopies, tally};
 use replication_verify::{
     compared::check_completeness, completeness::Check, lacking::lacking,
     progress::unacknowledged_shards,
@@ -65,8 +65,6 @@ pub struct ExtensionDeps {
     pub cluster: LocalCluster,
     /// The records of switchovers and forced failovers.
     pub operations: OperationLog,
-    /// The rows that this cluster could not send.
-    pub dead_letters: ReplicationDlq,
     /// Namespaces as they are.
     pub registry: Registry,
     /// The hosts of this cluster.
@@ -302,7 +300,7 @@ impl ReplicationExtensionService for Extension {
             let noted = manager.note_filled(&namespace.id, &filled_by).await;
             noted.map_err(|refusal| status::unavailable(refusal.to_string()))?;
         }
-        let (shards, dlq) = (&self.0.cluster.shards, &self.0.dead_letters);
+        let (shards, dlq) = (&self.0.cluster.shards, &self.0.cluster.dead_letters);
         let state = self.verification_state(&request, &namespace).await?;
         let clusters = &self.0.cluster.clusters;
         let answer = lacking(shards, clusters, dlq, &namespace, request.into_inner()).await?;

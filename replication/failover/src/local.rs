@@ -8,7 +8,7 @@ use namespaces::{Clusters, Manager};
 use proto_replication::meridian::replication::v1::{
     GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
 };
-use replication_peer::remotes::Remotes;
+use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use replication_verify::results::VerificationStore;
 use tokio::time::{Instant, sleep};
 
@@ -32,6 +32,8 @@ pub struct LocalCluster {
     pub monitor: Monitor,
     /// The results of the continuous verification.
     pub verifications: VerificationStore,
+    /// The replication tasks that could not be applied or sent.
+    pub dead_letters: ReplicationDlq,
     /// Live settings.
     pub settings: Settings,
     /// The wall clock and ids.

@@ -11,7 +11,7 @@ use crate::oracle::{Call, Effect, Op};
 /// other call by a verb and a workflow id.
 pub(crate) const EFFECTS_PREFIX: &str = "effects-";
 
-/// Ends the ids of the workflows whose caller gives up before a takeover.
+/// Ends the names of the calls whose caller gives up before a takeover.
 pub(crate) const IMPATIENT: &str = "impatient";
 
 /// The errors that leave the outcome open. No cluster may have been able to serve the call.
@@ -66,7 +66,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
 
 /// Whether the application has made this call, with a deadline that outlasts a takeover.
 pub(super) fn is_patient_call(call: &Call) -> bool {
-    matches!(call.op, Op::Effect { .. }) && !call.workflow_id.ends_with(IMPATIENT)
+    matches!(&call.op, Op::Effect { effect: Effect::Called { call } } if !call.ends_with(IMPATIENT))
 }
 
 fn against_call(record: &Call, call: &str, effects: usize) -> Option<String> {

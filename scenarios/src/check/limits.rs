@@ -99,11 +99,17 @@ pub fn within(rule: &str, measured_ms: Option<u64>, limit: Option<Span>) -> Opti
 }
 
 /// Judges that every start and signal of a client was acknowledged the first time. Probes give up after a second, which
-/// counts as a pause.
+/// counts as a pause. A drill with a gateway judges the calls through it, because the other clients bypass it.
 pub(crate) fn no_failed_calls(calls: &[Call]) -> Judgement {
+    let has_gateway = calls.iter().any(effects::is_patient_call);
+    let is_judged = if has_gateway {
+        effects::is_patient_call
+    } else {
+        is_client
+    };
     let failed = calls
         .iter()
-        .filter(|c| is_client(c) || effects::is_patient_call(c))
+        .filter(|c| is_judged(c))
         .filter(|c| !c.acknowledged() && !c.workflow_id.starts_with("probe-"));
     let failed: Vec<_> = failed.map(Call::describe).collect();
     Judgement {

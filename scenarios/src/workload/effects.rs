@@ -32,6 +32,8 @@ const THROUGH: &str = "gateway";
 /// Concurrent callers of each journey. Each has a call in flight when a cluster fails.
 const CALLERS: usize = 2;
 const PAUSE: Duration = Duration::from_millis(1_500);
+/// A fault so finds the callers of one journey at different calls.
+const STAGGER: Duration = Duration::from_millis(4_200);
 
 /// The application's client, worker and records.
 pub(super) struct Application {
@@ -90,6 +92,7 @@ impl Application {
     }
 
     async fn repeat(&self, journey: Journey, caller: usize) {
+        sleep(STAGGER * caller as u32).await;
         for round in 0_u64.. {
             // Ignore the error: the oracle has it, and the next round uses other names.
             let _ = journey.run(self, caller, round).await;

@@ -82,7 +82,7 @@ fn text(plan: &CopyRestore, namespace: &str) -> Vec<String> {
             copy.run_id,
             copy.summary()
         ),
-        "  The current copy is kept too.".to_owned(),
+        "  The current copy, if there is one, is kept too.".to_owned(),
         "  Activities that the restored copy has not finished can run again.".to_owned(),
     ];
     let Some(reapplied) = plan.reapplied_events else {

@@ -61,7 +61,7 @@ fn text(copy: &CopyEvents) -> Vec<String> {
             header.summary()
         ),
         format!(
-            "replaced at {} by a copy from {}, and kept until {}",
+            "replaced or removed at {} to match {}, and kept until {}",
             header.replace_time.as_deref().unwrap_or("-"),
             header.from,
             header.expire_time.as_deref().unwrap_or("-")

@@ -86,6 +86,7 @@ async fn trigger(world: &World, id: &str, policy: Policy) {
             }),
             ..Default::default()
         }),
+        gateway_attempt: None,
     };
     world.history.patch_schedule(call).await.expect("is taken");
 }

@@ -97,10 +97,6 @@ impl FailoverState {
             replaced: ReplacedCopies::new(context.store.record.clone()),
             roster: context.roster(membership),
             cluster: self.local_cluster(context, shards),
-            dead_letters: ReplicationDlq::new(
-                context.store.queue.clone(),
-                context.clusters.current_name(),
-            ),
             registry: context.registry.clone(),
             audit: context.audit.clone(),
             tasks: tasks.child("frontend"),
@@ -163,6 +159,10 @@ impl FailoverState {
     fn local_cluster(&self, context: &NodeContext, shards: &ReplicationClient) -> LocalCluster {
         LocalCluster {
             verifications: VerificationStore::new(context.store.queue.clone()),
+            dead_letters: ReplicationDlq::new(
+                context.store.queue.clone(),
+                context.clusters.current_name(),
+            ),
             settings: context.settings.clone(),
             manager: context.manager.clone(),
             clusters: context.clusters.clone(),

@@ -103,10 +103,10 @@ impl Extension {
         if request.metadata().contains_key(INCLUDE_WRITES_HEADER) {
             self.add_writes(request, &mut status.shards).await;
         }
-        let mut dlq = self.0.dead_letters.count().await;
+        let mut dlq = self.0.cluster.dead_letters.count().await;
         if dlq.is_err() {
             // One broken connection does not mean that the database is down.
-            dlq = self.0.dead_letters.count().await;
+            dlq = self.0.cluster.dead_letters.count().await;
         }
         let database_error = match &dlq {
             Err(error) => error.to_string(),

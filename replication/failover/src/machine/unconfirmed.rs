@@ -2,7 +2,7 @@
 //!
 //! A comparison cannot show those writes, because it asks only what that cluster is missing. They
 //! are gone once this cluster has acknowledged their replication tasks: it does so only after their
-//! sender has discarded them.
+//! sender has discarded them, or after it has moved them to the dead-letter queue.
 
 use std::time::Duration;
 
@@ -52,7 +52,8 @@ pub(super) async fn await_discarded(
         };
         let delivery = peer::within(CALL_TIMEOUT, standby, call).await?;
         if delivery.get_ref().is_drained {
-            return Ok(());
+            // Only now, because a task enters that queue before it is acknowledged.
+            return require_no_dead_letter(cluster, namespace, standby).await;
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -60,5 +61,31 @@ pub(super) async fn await_discarded(
         "{standby} may still have writes that were not confirmed before the takeover. It discards \
          them as soon as its replication to {} has caught up; see `meridian replication status`",
         clusters.current_name()
+    )))
+}
+
+async fn require_no_dead_letter(
+    cluster: &LocalCluster,
+    namespace: &Namespace,
+    standby: &ClusterName,
+) -> Result<(), Conclusion> {
+    let counts = cluster.dead_letters.count().await.map_err(|error| {
+        Conclusion::refused(format!("cannot read the dead-letter queue: {error}"))
+    })?;
+    // A queue that is too long to count may have such a task too.
+    let may_have_one = counts.is_none_or(|counts| {
+        let mut of_standby = counts
+            .iter()
+            .filter(|c| c.source_cluster == standby.as_str());
+        of_standby.any(|count| count.namespace_id == namespace.id.as_str())
+    });
+    if !may_have_one {
+        return Ok(());
+    }
+    Err(Conclusion::refused(format!(
+        "{standby} may still have writes that were not confirmed before the takeover, because \
+         their tasks are in the dead-letter queue. Run `meridian dlq replay --source-cluster \
+         {standby}` at {}",
+        cluster.clusters.current_name()
     )))
 }

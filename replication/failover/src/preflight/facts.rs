@@ -300,7 +300,7 @@ async fn watermarks(
 async fn replication_dead_letters(
     deps: &FailoverDeps,
 ) -> Result<Vec<DeadLetterStatus>, StoreError> {
-    let counts = deps.services().dead_letters.count().await?;
+    let counts = deps.cluster().dead_letters.count().await?;
     counts.ok_or_else(|| StoreError::Invalid("too many dead letters to count".into()))
 }
 

@@ -16,7 +16,7 @@ use tonic::{Code, Status};
 
 use super::{
     Application,
-    worker::{ACTIVITY_ID, text_of, to_payloads},
+    worker::{ACTIVITY_ID, LAST_PAYMENT, payment_of, text_of, to_payloads},
 };
 use crate::{
     check::{EFFECTS_PREFIX, IMPATIENT},
@@ -29,6 +29,8 @@ const IMPATIENCE: Duration = Duration::from_secs(2);
 const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
 /// Longer than the timeout of a workflow task that was lost with its cluster.
 const WORKER_WITHIN: Duration = Duration::from_secs(20);
+/// Most of a journey, so that the call after it is often the first one that a fault strikes.
+const IDLE: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The completion of the first workflow task, if that task has not failed.
 const FIRST_TASK_COMPLETED: i64 = 4;
@@ -42,6 +44,8 @@ pub(super) enum Journey {
     Order,
     /// An order whose caller gives up early.
     Impatient,
+    /// A workflow that waits for its last payment. The caller gives up early on the one before.
+    Wallet,
     /// A termination, which a reset then undoes.
     Rescue,
     /// An activity that fails and then completes, both by its id, while a reader follows the history.
@@ -49,10 +53,11 @@ pub(super) enum Journey {
 }
 
 impl Journey {
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::Account,
         Self::Order,
         Self::Impatient,
+        Self::Wallet,
         Self::Rescue,
         Self::Approval,
     ];
@@ -67,6 +72,7 @@ impl Journey {
             Self::Account => "account",
             Self::Order => "order",
             Self::Impatient => IMPATIENT,
+            Self::Wallet => "wallet",
             Self::Rescue => "rescue",
             Self::Approval => "approval",
         }
@@ -95,7 +101,13 @@ impl Journey {
                 }
                 Ok(())
             }
-            Self::Impatient => give_up(app, id).await,
+            Self::Impatient => {
+                let input = to_payloads(id);
+                let started = async { app.client.start(id, id, &input).await.map(drop) };
+                give_up(app, id, id, started).await;
+                Ok(())
+            }
+            Self::Wallet => fill_wallet(app, id).await,
             Self::Rescue => rescue(app, id).await,
             Self::Approval => {
                 let (run_id, call) = (&start(app, id).await?, &format!("follow {id}"));
@@ -120,27 +132,44 @@ async fn read_result(app: &Application, id: &str, run_id: &str) -> Result<(), St
     Ok(())
 }
 
-/// If the call fails and another cluster takes over without the workflow, it must never appear.
-async fn give_up(app: &Application, id: &str) -> Result<(), Status> {
+/// If the payment `call` fails and another cluster takes over without it, it must never appear.
+async fn give_up(
+    app: &Application,
+    id: &str,
+    call: &str,
+    payment: impl Future<Output = Result<(), Status>>,
+) {
     let before = failover_version(app).await;
-    let input = to_payloads(id);
     let hurried = async {
-        let started = timeout(IMPATIENCE, app.client.start(id, id, &input)).await;
-        started.unwrap_or_else(|_| Err(Status::deadline_exceeded("the caller gave up")))
+        let paid = timeout(IMPATIENCE, payment).await;
+        paid.unwrap_or_else(|_| Err(Status::deadline_exceeded("the caller gave up")))
     };
-    if app.call(id, id, hurried).await.is_ok() {
-        return Ok(());
+    if app.call(id, call, hurried).await.is_ok() {
+        return;
     }
     sleep(ARRIVES_WITHIN).await;
     if before < failover_version(app).await {
         sleep(ARRIVES_WITHIN).await;
-        let read = app.client.history(id, "", Whose::Any).await;
-        if read.is_err_and(|status| status.code() == Code::NotFound) {
-            let call = id.to_owned();
+        let is_absent = match app.client.history(id, "", Whose::Any).await {
+            Ok(events) => !events.iter().filter_map(payment_of).any(|one| one == call),
+            Err(status) => status.code() == Code::NotFound,
+        };
+        if is_absent {
+            let call = call.to_owned();
             app.observe(id, "", Effect::Absent { call });
         }
     }
-    Ok(())
+}
+
+async fn fill_wallet(app: &Application, id: &str) -> Result<(), Status> {
+    let run_id = &start(app, id).await?;
+    sleep(IDLE).await;
+    let call = &format!("{id}-{IMPATIENT}");
+    give_up(app, id, call, app.client.signal(id, call, call)).await;
+    let call = &format!("{id}{LAST_PAYMENT}");
+    app.call(id, call, app.client.signal(id, call, call))
+        .await?;
+    read_result(app, id, run_id).await
 }
 
 async fn rescue(app: &Application, id: &str) -> Result<(), Status> {
@@ -150,6 +179,7 @@ async fn rescue(app: &Application, id: &str) -> Result<(), Status> {
         history.is_ok_and(|events| FIRST_TASK_COMPLETED <= events.len() as i64)
     })
     .await?;
+    sleep(IDLE).await;
     let call = &format!("terminate {id}");
     app.call(id, call, app.client.terminate(id, call)).await?;
     let call = &format!("reset {id}");
@@ -207,7 +237,10 @@ pub(super) async fn end_open_workflows(app: &Application) {
     let mut ids = BTreeSet::from_iter(calls.map(|call| call.workflow_id));
     ids.retain(|id| {
         id.starts_with(EFFECTS_PREFIX)
-            && matches!(Journey::of(id), Some(Journey::Rescue | Journey::Approval))
+            && matches!(
+                Journey::of(id),
+                Some(Journey::Wallet | Journey::Rescue | Journey::Approval)
+            )
     });
     let ended = Vec::from_iter(ids.into_iter().map(|id| end_workflow(app, id)));
     futures::future::join_all(ended).await;

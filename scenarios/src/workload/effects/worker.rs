@@ -26,6 +26,8 @@ use super::{Application, QUEUE, journeys::Journey};
 use crate::{oracle::Effect, workload::heartbeats::queue};
 
 pub(super) const ACTIVITY_ID: &str = "approval";
+/// Ends the name of the payment that closes a wallet.
+pub(super) const LAST_PAYMENT: &str = "-last";
 const POLLERS: usize = 4;
 const POLL_TIMEOUT: Duration = Duration::from_secs(70);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
@@ -65,17 +67,12 @@ async fn run_workflow_task(app: &Application, charged: &Charged) -> Result<(), S
     };
     let (mut original_run_id, mut payments) = (String::new(), Vec::new());
     for event in &history.events {
-        let call = match &event.attributes {
-            Some(Attributes::WorkflowExecutionStartedEventAttributes(a)) => {
-                original_run_id.clone_from(&a.original_execution_run_id);
-                text_of(a.input.as_ref())
-            }
-            Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) => a.signal_name.clone(),
-            _ => continue,
-        };
-        if call.is_empty() {
-            continue;
+        if let Some(Attributes::WorkflowExecutionStartedEventAttributes(a)) = &event.attributes {
+            original_run_id.clone_from(&a.original_execution_run_id);
         }
+        let Some(call) = payment_of(event) else {
+            continue;
+        };
         payments.push(call.clone());
         if (charged.lock()).insert((original_run_id.clone(), event.event_id)) {
             app.observe(&run.workflow_id, &run.run_id, Effect::Charged { call });
@@ -92,13 +89,28 @@ async fn run_workflow_task(app: &Application, charged: &Charged) -> Result<(), S
     completed.await.map(drop)
 }
 
+/// The call that an event pays for: the input of a start, or the name of a signal.
+pub(super) fn payment_of(event: &HistoryEvent) -> Option<String> {
+    let call = match event.attributes.as_ref()? {
+        Attributes::WorkflowExecutionStartedEventAttributes(a) => text_of(a.input.as_ref()),
+        Attributes::WorkflowExecutionSignaledEventAttributes(a) => a.signal_name.clone(),
+        _ => return None,
+    };
+    (!call.is_empty()).then_some(call)
+}
+
 fn decide(workflow_id: &str, events: &[HistoryEvent], payments: &[String]) -> Option<Command> {
     let has = |kind| events.iter().any(|event| event.event_type() == kind);
     match Journey::of(workflow_id)? {
         Journey::Rescue => None,
+        Journey::Wallet if !payments.iter().any(|call| call.ends_with(LAST_PAYMENT)) => None,
         Journey::Approval if !has(EventType::ActivityTaskScheduled) => Some(ask_for_approval()),
         Journey::Approval if !has(EventType::ActivityTaskCompleted) => None,
-        Journey::Account | Journey::Order | Journey::Impatient | Journey::Approval => {
+        Journey::Account
+        | Journey::Order
+        | Journey::Impatient
+        | Journey::Wallet
+        | Journey::Approval => {
             let result = Some(to_payloads(&payments.join(",")));
             Some(Command {
                 command_type: CommandType::CompleteWorkflowExecution.into(),

@@ -8,6 +8,14 @@ use proto_messages::temporal::api::{
     enums::v1::{EventType, WorkflowExecutionStatus, WorkflowIdConflictPolicy},
     workflowservice::v1 as api,
 };
+use proto_messages::temporal::server::api::common::v1::HistoryDlqKey;
+use proto_replication::{
+    meridian::replication::v1::DeadLetter,
+    temporal::server::api::replication::v1::{
+        ReplicationTask, SyncActivityTaskAttributes, replication_task::Attributes,
+    },
+};
+use replication_peer::dlq::ReplicationDlq;
 use scenarios_sim::test_env::simulate;
 use tokio::time::sleep;
 use tonic::Status;
@@ -349,4 +357,43 @@ async fn a_reader_of_a_history_continues_in_the_next_active_cluster() {
     events.extend(between_pages.into_iter().chain(followed));
     assert_eq!(events, west.events("order", "").await);
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_dead_letter_of_the_deposed_cluster_keeps_it_from_becoming_active() {
+    simulate();
+    let (west, east) = synchronous().await;
+    cut_in_sync(&west, &east).await;
+    take_over(&east).await;
+    let namespace = east.node.manager().get(&"orders".into()).await.unwrap();
+    let attributes = SyncActivityTaskAttributes {
+        namespace_id: namespace.id.to_string(),
+        ..Default::default()
+    };
+    let letter = DeadLetter {
+        key: Some(HistoryDlqKey {
+            source_cluster: "west".into(),
+            target_cluster: "east".into(),
+            ..Default::default()
+        }),
+        source_cluster: "west".into(),
+        task: Some(ReplicationTask {
+            attributes: Some(Attributes::SyncActivityTaskAttributes(attributes)),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let queue = ReplicationDlq::new(east.store.queue.clone(), "east".into());
+    let id = queue.put(&letter).await.unwrap();
+    heal(&west, &east).await;
+    sleep(SETTLES).await;
+
+    assert_eq!(east.phase().await.as_deref(), Some("catching-up"));
+    let (code, report) = cli(&east, "namespace switchover --to west").await;
+    assert!(
+        code == 1 && report.to_string().contains("dlq replay"),
+        "{report}"
+    );
+    queue.remove("west", id).await.unwrap();
+    east.reaches_guarantee().await;
 }
