@@ -341,9 +341,14 @@ impl Hands<'_> {
         service: Option<&str>,
         is_paused: bool,
     ) -> anyhow::Result<()> {
+        let is_simulated = self.world.machine.simulation().is_some();
         let cluster = self.world.cluster_mut(cluster)?;
         cluster.is_struck = is_paused;
         cluster.pause(service, is_paused).await;
+        // The supervisor was frozen too, and now starts the processes that had ended before.
+        if is_simulated && !is_paused && service.is_none() {
+            cluster.start()?;
+        }
         Ok(())
     }
 

@@ -343,6 +343,8 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
     let (known, worked_on) = (begun_by(calls), worked_on(calls));
     loop {
         let mut runs = known.clone();
+        // A run that an earlier round has read must be read again after it has left the lists.
+        runs.extend(deletions.keys().cloned());
         runs.extend(named_by(&clusters));
         let mut lists_read = true;
         for side in sides {

@@ -52,6 +52,10 @@ pub(crate) fn no_false_alarm(clusters: &[&str], results: &[Verification]) -> Jud
     )
 }
 
+/// The reason of a copy that a deposed cluster has discarded. No verification made it, and the
+/// checker of acknowledged writes fails if it had a confirmed one.
+const DISCARDED: &str = "its last writes were not confirmed before a takeover";
+
 /// Checks that no cluster keeps a replaced copy. Copies are stored, so they show the repairs of
 /// every process, also from before a restart.
 pub(crate) fn nothing_replaced(
@@ -64,6 +68,7 @@ pub(crate) fn nothing_replaced(
                 against.extend(
                     copies
                         .iter()
+                        .filter(|c| c.reason != DISCARDED)
                         .map(|c| format!("{cluster}: {}: {}", c.id, c.reason)),
                 );
             }

@@ -121,6 +121,17 @@ impl Application {
         result
     }
 
+    /// Deletes a workflow's only run. The other checkers then expect it to be gone.
+    async fn delete(&self, workflow_id: &str, run_id: &str) -> Result<(), Status> {
+        let began = Instant::now();
+        let name = format!("delete {workflow_id}");
+        let deleted = self.client.delete(workflow_id, "");
+        let result = self.call(workflow_id, &name, deleted).await;
+        let (took, outcome) = (began.elapsed(), result.as_ref().copied());
+        (self.oracle).record(THROUGH, Op::Delete, workflow_id, run_id, took, outcome);
+        result
+    }
+
     /// Records what the application has seen of a run.
     fn observe(&self, workflow_id: &str, run_id: &str, effect: Effect) {
         let op = Op::Effect { effect };

@@ -94,10 +94,10 @@ impl Journey {
                 read_result(app, account, &app.call(account, id, paid).await?).await
             }
             Self::Order => {
-                read_result(app, id, &start(app, id).await?).await?;
+                let run_id = &start(app, id).await?;
+                read_result(app, id, run_id).await?;
                 if round.is_multiple_of(2) {
-                    let deleted = app.client.delete(id, "");
-                    app.call(id, &format!("delete {id}"), deleted).await?;
+                    app.delete(id, run_id).await?;
                 }
                 Ok(())
             }
