@@ -90,10 +90,24 @@ impl Shard {
 
     /// Stores the task that deletes a run in the other clusters. Returns `None` if the run does not
     /// exist, or its namespace is not replicated.
+    ///
+    /// The tombstone comes first. After a crash and a failover, it is this cluster's only sign that
+    /// the others may have deleted the run, and that none of them will send the deletion back.
     pub async fn announce_deletion(
         &self,
         key: &RunKey,
     ) -> Result<Option<Announcement>, TxnError<ShardError>> {
+        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
+        if let Some(namespace) = namespace.filter(|namespace| namespace.is_replicated()) {
+            let now = self.0.host.now();
+            let taken = match self.read(key, |run| Taken::by(run, now)).await {
+                Ok(taken) => taken,
+                Err(ReadError::NotFound) => return Ok(None),
+                Err(ReadError::Shard(error)) => return Err(TxnError::Shard(error)),
+            };
+            let stored = self.store_tombstone(key, namespace.failover_version, taken);
+            stored.await.map_err(TxnError::Shard)?;
+        }
         let announce = async |txn: &mut Txn| {
             if !txn.namespace().is_replicated() || txn.peek(&key.run_id).await?.is_none() {
                 return Ok(None);
@@ -130,6 +144,10 @@ impl Shard {
             // A local namespace needs a tombstone only for a deletion through a gateway, which has
             // left a receipt.
             (Ok((_, true)), None) => {}
+            // The announcement has stored it, and no failover has followed.
+            (Ok(_), Some(version))
+                if announcement.is_some()
+                    && Some(version) <= self.deleted_under(&key.run_id).await? => {}
             (Ok((taken, _)), version) => {
                 self.store_tombstone(key, version.unwrap_or_default(), taken)
                     .await?;

@@ -125,13 +125,24 @@ pub async fn inherited(
     task: &QueuedTask,
     mode: ExecutionMode,
 ) -> Outcome {
-    let is_requested = shard.read(&task.run, MutableState::is_deletion_requested);
-    match (is_requested.await, mode) {
-        (Ok(true), ExecutionMode::Active) => carry_out(deps, shard, task, mode).await,
-        (Ok(true), ExecutionMode::Standby) => Outcome::Park,
-        (Ok(false), _) => Outcome::Done,
-        (Err(error), _) => after_read(error),
+    let requested_under = |run: &MutableState| {
+        (run.is_deletion_requested()).then_some(run.execution_info.deletion_version)
+    };
+    let version = match shard.read(&task.run, requested_under).await {
+        Ok(Some(version)) => version,
+        Ok(None) => return Outcome::Done,
+        Err(error) => return after_read(error),
+    };
+    if mode == ExecutionMode::Standby {
+        // A removal that this cluster began while it was active must finish, because the active
+        // cluster may have deleted its copy already.
+        match shard.deleted_under(&task.run.run_id).await {
+            Ok(begun_under) if Some(version) <= begun_under => {}
+            Ok(_) => return Outcome::Park,
+            Err(error) => return after_read(ReadError::Shard(error)),
+        }
     }
+    carry_out(deps, shard, task, mode).await
 }
 
 /// Its retention has passed. A standby keeps it while an open run has not heard of its end: after a cut that outlasts the
