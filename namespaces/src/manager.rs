@@ -319,6 +319,7 @@ impl Manager {
             let stamp = Stamp {
                 now,
                 notification_version: version,
+                bounds: self.bounds(request),
             };
             if let Some(changed) = self.find_receipt().await? {
                 return Ok(Changed::Unchanged(changed));

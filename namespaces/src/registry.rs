@@ -57,6 +57,7 @@ struct RegistryInner {
     refreshing: Mutex<i64>,
     again: Again,
     epoch: HostEpoch,
+    settings: Settings,
 }
 
 #[derive(Default)]
@@ -73,24 +74,33 @@ impl Registry {
         settings: Settings,
         tasks: &Tasks,
     ) -> Result<Self, StoreError> {
-        let registry = Self::of(Some(store), Snapshot::default());
+        let registry = Self::of(Some(store), Snapshot::default(), settings);
         registry.refresh().await?;
         let kept = registry.clone();
         let beat = tasks.beat();
         tasks.spawn_restarting(TaskKind::Background, "namespace-refresh", move || {
-            let (kept, settings) = (kept.clone(), settings.clone());
-            async move { kept.keep_fresh(settings, beat).await }
+            let kept = kept.clone();
+            async move { kept.keep_fresh(beat).await }
         });
         Ok(registry)
     }
 
     /// A registry of exactly these, for tests.
     pub fn fixed(namespaces: Vec<Namespace>) -> Self {
-        Self::of(None, Snapshot::of(namespaces.into_iter().map(Arc::new)))
+        Self::of(
+            None,
+            Snapshot::of(namespaces.into_iter().map(Arc::new)),
+            Settings::new(),
+        )
     }
 
-    fn of(store: Option<&Store>, snapshot: Snapshot) -> Self {
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.0.settings
+    }
+
+    fn of(store: Option<&Store>, snapshot: Snapshot, settings: Settings) -> Self {
         Self(Arc::new(RegistryInner {
+            settings,
             store: store.map(|store| store.namespace.clone()),
             deployments: store.map(DeploymentStore::new),
             current: RwLock::new(snapshot),
@@ -275,7 +285,8 @@ impl Registry {
         self.publish(Snapshot::of(namespaces.into_iter().map(Arc::new)));
     }
 
-    async fn keep_fresh(&self, settings: Settings, beat: Beat) {
+    async fn keep_fresh(&self, beat: Beat) {
+        let settings = self.settings();
         let mut looks = 0;
         loop {
             beat.sleep(settings.get(&REFRESH_INTERVAL)).await;

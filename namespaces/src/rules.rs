@@ -26,7 +26,7 @@ mod workflow_rule;
 
 pub use attributes::{add_search_attributes, remove_search_attributes};
 pub use authority::{Authority, ProtectedChange};
-pub use change::{Change, Stamp};
+pub use change::{Bounds, Change, Stamp};
 pub use copy::{NewCopy, advance_copy, register_copy};
 pub use delete::{delete, deleted_names, wiped};
 pub use directory::{

@@ -66,6 +66,22 @@ tests:
         exp_samples:
           - { labels: '{alertname="MeridianBackupBehind",cluster="east"}', value: 1 }
 
+  - name: schedules miss times, one of them in a process that has just started
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meridian"}', values: 1x60 }
+      - { series: 'schedule_missed_catchup_window{cluster="east",namespace="orders"}', values: 0x20 2x40 }
+      - { series: 'schedule_missed_catchup_window{cluster="west",namespace="orders"}', values: _x20 3x40 }
+      - { series: 'schedule_missed_catchup_window{cluster="west",namespace="billing"}', values: 0x60 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="MeridianScheduledTimesMissed",cluster="east"}', value: 1 }
+          - { labels: '{alertname="MeridianScheduledTimesMissed",cluster="west"}', value: 1 }
+      - { expr: *firing, eval_time: 50m, exp_samples: [] }
+
   - name: the witness is lost
     interval: 15s
     input_series:

@@ -1,6 +1,7 @@
 """Starts `meridian server start-dev` through the SDK's test environment. The argument is the binary."""
 
 import asyncio
+import itertools
 import os
 import runpy
 import socket
@@ -74,10 +75,22 @@ async def check_flags(binary: str, database: str) -> None:
         assert "Ada" in await env.client.get_workflow_handle("kept").result()
 
 
+def check_reset_and_ignored_flags(binary: str, database: str) -> None:
+    """A deleted database starts afresh, with flags before the command and flags that have no effect."""
+    Path(database).unlink()
+    flags = ["--sqlite-pragma=journal_mode=WAL", "--sqlite-pragma=synchronous=OFF", "--ui-codec-endpoint=/codec"]
+    command = [binary, "--log-level", "warn", "--color", "never", "--disable-config-file", "server", "start-dev"]
+    command += ["--headless", "-p", str(free_port()), "-f", database, *flags]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
+        assert server.stdout is not None
+        lines = list(itertools.takewhile(lambda line: not line.startswith("Server:"), server.stdout))
+        is_running = server.poll() is None
+        server.terminate()
+    assert is_running and sum("ignoring --" in line for line in lines) == 2, lines
+
+
 def check_rejections(binary: str, database: str) -> None:
     for flag, reason in [
-        ("--sqlite-pragma=journal_mode=off", "not supported"),
-        ("--ui-public-path=/ui", "not supported"),
         ("--ui-ip=0.0.0.0", "set --ip too"),
         ("--dynamic-config-value=frontend.rps=true", "not a number"),
         ("--dynamic-config-value=history.queryTimeout=5s", "double quotes"),
@@ -103,6 +116,7 @@ def main() -> None:
         asyncio.run(check_guide(binary, Path(folder)))
         asyncio.run(asyncio.wait_for(check_flags(binary, database), 120))
         check_rejections(binary, database)
+        check_reset_and_ignored_flags(binary, database)
     print("The SDK's test environment runs on Meridian.")
 
 

@@ -64,10 +64,17 @@ impl ProgressLines {
     }
 }
 
+/// The start of 2019, the year in which Temporal's development began.
+const NO_NAMESPACE_BEFORE: i64 = 1_546_300_800;
+
 /// Parses `--at`. An empty value is an error, because it is usually an unset shell variable.
 fn parse_time(text: &str) -> Result<TimeBound, &'static str> {
     match text.parse()? {
         TimeBound::Unbounded => Err("expected a time; omit --at for the latest one"),
+        TimeBound::At(at) if at.as_second() < NO_NAMESPACE_BEFORE => Err(
+            "no namespace existed at that time. Four digits are a year; write a time of day as \
+             \"2026-12-21 16:30\"",
+        ),
         time => Ok(time),
     }
 }
@@ -178,4 +185,21 @@ fn caveat_lines(
         }
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_before_any_namespace_is_refused() {
+        for text in ["1630", "0"] {
+            assert!(
+                parse_time(text)
+                    .unwrap_err()
+                    .contains("no namespace existed")
+            );
+        }
+        assert!(parse_time("2026").is_ok());
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::{str::FromStr, time::Duration};
 
-use jiff::{Timestamp, civil::DateTime, tz::Offset};
+use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::Offset};
 
 /// One end of a time range.
 #[derive(Clone, Copy, Debug)]
@@ -36,15 +36,61 @@ impl FromStr for TimeBound {
         if text == "0" {
             return Ok(Self::At(Timestamp::UNIX_EPOCH));
         }
-        let has_unit = text.ends_with(char::is_alphabetic);
-        if let Some(duration) = proto_ids::parse_duration(text).filter(|_| has_unit) {
+        if let Some(duration) = ago(text) {
             return Ok(Self::Ago(duration));
         }
-        let at = text.parse().ok().or_else(|| utc(text));
+        let at = (text.parse().ok())
+            .or_else(|| utc(text))
+            .or_else(|| printed(text));
         at.map(Self::At).ok_or(
             "expected a time such as 2026-12-21, \"2026-12-21 08:00\" or 2026-12-21T08:00+02:00, \
              or a duration such as 24h",
         )
+    }
+}
+
+/// Parses `now`, or a duration with or without a leading `-` or a final `ago`.
+fn ago(text: &str) -> Option<Duration> {
+    if text == "now" {
+        return Some(Duration::ZERO);
+    }
+    let length = text.strip_suffix(" ago").or(text.strip_prefix('-'));
+    let length = length.unwrap_or(text).trim();
+    if !length.starts_with(|c: char| c.is_ascii_digit() || c == '.' || c == '+')
+        || !length.ends_with(char::is_alphabetic)
+    {
+        return None;
+    }
+    proto_ids::parse_duration(length).or_else(|| {
+        let span: Span = length.parse().ok()?;
+        let signed = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+        signed.try_into().ok()
+    })
+}
+
+/// Parses a time as other tools print it. Of the names of zones, only UTC is unambiguous.
+fn printed(text: &str) -> Option<Timestamp> {
+    // Ten digits cover the years 2001 to 2286.
+    if text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Timestamp::from_second(text.parse().ok()?).ok();
+    }
+    let words = Vec::from_iter(text.split_whitespace());
+    let is_offset = |word: &str| word.starts_with(['+', '-']);
+    match words[..] {
+        // Temporal's Web UI, and logs.
+        [day, "UTC", time] | [day, time, "UTC"] => utc(&format!("{day}T{time}")),
+        // Git, and Go with the zone's name.
+        [day, time, offset] | [day, time, offset, _] if is_offset(offset) => {
+            format!("{day}T{time}{offset}").parse().ok()
+        }
+        // `date -u`.
+        _ => {
+            let forms = ["%a %b %e %H:%M:%S UTC %Y", "%a %b %e %I:%M:%S %p UTC %Y"];
+            let parse = |form| DateTime::strptime(form, words.join(" ")).ok();
+            Offset::UTC
+                .to_timestamp(forms.into_iter().find_map(parse)?)
+                .ok()
+        }
     }
 }
 
@@ -78,6 +124,18 @@ mod tests {
         for (text, expected) in [
             ("24h", "2026-12-25T18:00:00Z"),
             ("1d30m", "2026-12-25T17:30:00Z"),
+            ("now", "2026-12-26T18:00:00Z"),
+            ("-1s", "2026-12-26T17:59:59Z"),
+            ("10min", "2026-12-26T17:50:00Z"),
+            ("10 minutes ago", "2026-12-26T17:50:00Z"),
+            ("1w", "2026-12-19T18:00:00Z"),
+            ("2026-12-21 UTC 16:47:50.00", "2026-12-21T16:47:50Z"),
+            ("2026-12-21 16:47:50 UTC", "2026-12-21T16:47:50Z"),
+            ("2026-12-21 16:47:50.000 +0000 UTC", "2026-12-21T16:47:50Z"),
+            ("2026-12-21 18:47:50 +0200", "2026-12-21T16:47:50Z"),
+            ("Mon Dec  7 16:47:50 UTC 2026", "2026-12-07T16:47:50Z"),
+            ("Mon Dec 21 04:47:50 PM UTC 2026", "2026-12-21T16:47:50Z"),
+            ("1797871670", "2026-12-21T16:47:50Z"),
             ("0", "1970-01-01T00:00:00Z"),
             ("2026-12-21T24:00", "2026-12-22T00:00:00Z"),
             ("2026", "2026-01-01T00:00:00Z"),
@@ -100,7 +158,10 @@ mod tests {
             "2026-2-1",
             "2026-02-30",
             "24",
-            "-1h",
+            "1 month",
+            "-1h ago",
+            "2026-12-21 08:00:00 CET",
+            "Mon Dec 21 08:00:00 CET 2026",
             "08:00",
             "2026-12-21T08:00[Europe/Paris]",
         ] {

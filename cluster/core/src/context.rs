@@ -95,14 +95,18 @@ pub struct Limits {
     pub pending_cancels_limit: usize,
     /// Pending Nexus operations of one run (30).
     pub pending_nexus_operations_limit: usize,
+    /// The limits of each Nexus operation.
+    pub nexus: proto_messages::nexus::OperationLimits,
     /// Signals one run may receive (10,000).
     pub signals_limit: i64,
     /// Updates of one run that its worker has not answered or completed (10).
     pub updates_in_flight_limit: usize,
     /// Bytes of the requests among them (20 MiB).
     pub updates_in_flight_size_limit: usize,
-    /// Updates of one run (2,000); continue-as-new is suggested from 90 % on.
+    /// Updates of one run (2,000).
     pub updates_limit: usize,
+    /// The share of that limit from which continue-as-new is suggested (0.9). 0 never suggests it.
+    pub updates_suggest_share: f64,
     /// Buffered events of one run (100) before the workflow task is forced to fail.
     pub buffered_events_limit: usize,
     /// Completion callbacks of one run (2,000).
@@ -246,6 +250,8 @@ impl Default for Limits {
             updates_in_flight_limit: 10,
             updates_in_flight_size_limit: 20 << 20,
             updates_limit: 2_000,
+            updates_suggest_share: 0.9,
+            nexus: proto_messages::nexus::OperationLimits::DEFAULT,
             buffered_events_limit: 100,
             callbacks_limit: 2_000,
             update_callbacks_limit: 32,

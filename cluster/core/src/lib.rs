@@ -48,7 +48,7 @@ mod worker_cache;
 pub use branch_digest::BranchDigest;
 pub use cache_epoch::{CacheEpoch, Rewind};
 pub use component::start::Start;
-pub use context::{DecisionContext, IdSeed, Limits, OtherNamespace};
+pub use context::{DecisionContext, DefaultRetry, IdSeed, Limits, OtherNamespace};
 pub use event::BUFFERED;
 pub use failure_chain::shorten_in_batch;
 pub use item::ItemKey;

@@ -78,7 +78,8 @@ impl MutableState {
             reasons.push(SuggestContinueAsNewReason::TooManyHistoryEvents.into());
         }
         let updates = self.updates.len() + self.updates_in_flight.len();
-        if updates > 0 && updates >= limits.updates_limit.saturating_mul(9).div_ceil(10) {
+        let threshold = (limits.updates_limit as f64 * limits.updates_suggest_share).ceil();
+        if 0.0 < threshold && threshold <= updates as f64 {
             reasons.push(SuggestContinueAsNewReason::TooManyUpdates.into());
         }
         reasons

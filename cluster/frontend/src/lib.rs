@@ -7,6 +7,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod actions;
 mod admin_service;
 mod archive;
 mod attributes;

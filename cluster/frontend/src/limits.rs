@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use cluster_rpc::{callback_address, nexus};
-use cluster_runtime::{AnyKey, Key, Settings};
+use cluster_runtime::{AnyKey, Key, Settings, settings::Setting};
 pub(crate) use namespaces::limits::{
     BLOB_SIZE, CALLBACKS, COMPLETION_PAGES, COMPLETION_SIZE, EAGER_START, ID_LENGTH, MEMO_SIZE,
     PROBLEMS_TO_REPORT, SEARCH_ATTRIBUTE_SIZE, SEARCH_ATTRIBUTES, SEARCH_ATTRIBUTES_SIZE,
 };
+use proto_messages::nexus::OperationLimits;
 
 pub(crate) static SUMMARY_SIZE: Key<usize> = Key::new(
     "limit.userMetadataSummarySize",
@@ -263,6 +264,31 @@ pub(crate) static DRAINAGE_REFRESH: Key<Duration> = Key::new(
     "How often the drainage status of the Worker Deployment Versions of all namespaces is checked. 0 means the default.",
 )
 .default_if_zero();
+pub(crate) static UPDATES: Key<bool> = Key::new(
+    "frontend.enableUpdateWorkflowExecution",
+    true,
+    "Whether clients may send and poll updates.",
+)
+.per_namespace();
+pub(crate) static UPDATES_UNTIL_ACCEPTED: Key<bool> = Key::new(
+    "frontend.enableUpdateWorkflowExecutionAsyncAccepted",
+    true,
+    "Whether an update may wait only until it is accepted.",
+)
+.per_namespace();
+pub(crate) static NO_QUERIES: Key<bool> = Key::new(
+    "system.disallowQuery",
+    false,
+    "Whether queries are rejected.",
+)
+.per_namespace();
+pub(crate) static NO_FILTERED_LISTS: Key<bool> = Key::new(
+    "frontend.disableListVisibilityByFilter",
+    false,
+    "Whether lists of open or closed workflows with a filter, lists of batch jobs, and lists and counts of schedules are rejected.",
+)
+.per_namespace();
+
 /// All that are declared here.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &SUMMARY_SIZE,
@@ -294,6 +320,10 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &SCHEDULES,
     &RAW_HISTORY,
     &NO_ORDER_BY,
+    &UPDATES,
+    &UPDATES_UNTIL_ACCEPTED,
+    &NO_QUERIES,
+    &NO_FILTERED_LISTS,
     &BATCH_API,
     &BATCHES,
     &ADMIN_BATCHES,
@@ -347,7 +377,11 @@ impl<'a> Limits<'a> {
         callback_address::check(url, self.settings, self.namespace)
     }
 
-    pub(crate) fn get(&self, key: &'static Key<usize>) -> usize {
+    pub(crate) fn of_nexus_operations(&self) -> OperationLimits {
+        namespaces::limits::of_nexus_operations(self.settings, self.namespace)
+    }
+
+    pub(crate) fn get<T: Setting>(&self, key: &'static Key<T>) -> T {
         self.settings.get_for_namespace(key, self.namespace)
     }
 }

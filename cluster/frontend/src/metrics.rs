@@ -6,7 +6,10 @@ use cluster_runtime::Metrics;
 use prometheus::IntCounterVec;
 use tonic::Status;
 
+use crate::actions::Actions;
+
 pub(crate) struct FrontendMetrics {
+    pub(crate) actions: Actions,
     service: ServiceMetrics,
     redirected: IntCounterVec,
     redirected_errors: IntCounterVec,
@@ -15,6 +18,7 @@ pub(crate) struct FrontendMetrics {
 impl FrontendMetrics {
     pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
+            actions: Actions::new(metrics),
             service: ServiceMetrics::new("frontend", metrics),
             redirected: metrics.counters(
                 "client_redirection_requests",

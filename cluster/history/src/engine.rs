@@ -214,10 +214,14 @@ impl Engine {
 
     /// When a call that waits for a change answers without one: by the setting, and a little before the caller's deadline.
     pub fn long_poll_until(&self, timeout: Option<Duration>) -> tokio::time::Instant {
-        const EARLY: Duration = Duration::from_millis(500);
-        let most = self.deps.settings.get(&settings::LONG_POLL);
-        deadline(timeout.map(|t| most.min(t.saturating_sub(EARLY))), most)
+        long_poll_deadline(timeout, self.deps.settings.get(&settings::LONG_POLL))
     }
+}
+
+/// Ends a long poll after `most`, and a little before the caller's deadline.
+pub fn long_poll_deadline(timeout: Option<Duration>, most: Duration) -> tokio::time::Instant {
+    const EARLY: Duration = Duration::from_millis(500);
+    deadline(timeout.map(|t| most.min(t.saturating_sub(EARLY))), most)
 }
 
 /// How long a call may take: the caller's deadline, else the setting.

@@ -11,6 +11,22 @@ pub static LONG_POLL: Key<Duration> = Key::new(
     "How long a long poll for new history events waits before it returns an empty page.",
 );
 
+/// The long polls of standalone activities.
+pub static ACTIVITY_LONG_POLL: Key<Duration> = Key::new(
+    "activity.longPollTimeout",
+    Duration::ZERO,
+    "How long a long poll of a standalone activity waits. 0 means `history.longPollExpirationInterval`.",
+)
+.per_namespace();
+
+/// The long polls of standalone Nexus operations.
+pub static OPERATION_LONG_POLL: Key<Duration> = Key::new(
+    "nexusoperation.longPollTimeout",
+    Duration::ZERO,
+    "How long a long poll of a standalone Nexus operation waits. 0 means `history.longPollExpirationInterval`.",
+)
+.per_namespace();
+
 /// Queries of one run that wait for its workflow task.
 pub static BUFFERED_QUERIES: Key<i64> = Key::new(
     "history.MaxBufferedQueryCount",
@@ -70,7 +86,7 @@ pub static BATCH_CONCURRENCY: Key<usize> = Key::new(
 pub static CALLBACK_TIMEOUT: Key<Duration> = Key::new(
     "callback.request.timeout",
     Duration::from_secs(10),
-    "Timeout of one attempt to invoke a completion callback.",
+    "Timeout of one attempt to invoke a completion callback. Also named `component.callbacks.request.timeout`.",
 )
 .per_namespace();
 
@@ -78,14 +94,14 @@ pub static CALLBACK_TIMEOUT: Key<Duration> = Key::new(
 pub static CALLBACK_RETRY_FIRST: Key<Duration> = Key::new(
     "callback.retryPolicy.initialInterval",
     Duration::from_secs(1),
-    "Backoff after the first failed attempt to invoke a completion callback. It doubles with each attempt. 0 means the default.",
+    "Backoff after the first failed attempt to invoke a completion callback. It doubles with each attempt. 0 means the default. Also named `component.callbacks.retryPolicy.initialInterval`.",
 ).default_if_zero();
 
 /// The longest pause.
 pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
     "callback.retryPolicy.maxInterval",
     Duration::from_secs(3_600),
-    "Maximum backoff between attempts to invoke a completion callback. 0 means no limit.",
+    "Maximum backoff between attempts to invoke a completion callback. 0 means no limit. Also named `component.callbacks.retryPolicy.maxInterval`.",
 )
 .if_zero(FOREVER);
 
@@ -108,7 +124,7 @@ pub static SIGNAL_WITH_START_FROM_WORKFLOW: Key<bool> = Key::new(
 pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
     "component.nexusoperations.request.timeout",
     Duration::from_secs(10),
-    "Timeout of one call to a Nexus handler.",
+    "Timeout of one call to a Nexus handler. Also named `nexusoperation.request.timeout`.",
 )
 .per_namespace();
 
@@ -131,7 +147,7 @@ pub static NEXUS_RETRY_MAX: Key<Duration> = Key::new(
 pub static NEXUS_CALLBACK_TEMPLATE: Key<String> = Key::new(
     "component.nexusoperations.callback.endpoint.template",
     String::new(),
-    "Callback URL to which the handler of an external Nexus endpoint reports completions, such as `https://host:7243/namespaces/{{.NamespaceName}}/nexus/callback`.",
+    "Callback URL to which the handler of an external Nexus endpoint reports completions, such as `https://host:7243/namespaces/{{.NamespaceName}}/nexus/callback`. Also named `nexusoperation.callback.endpoint.template`.",
 );
 
 /// Calls per second of one history host; 0 means no limit.
@@ -192,6 +208,8 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &HOST_RATE,
     &NAMESPACE_RATE,
     &LONG_POLL,
+    &ACTIVITY_LONG_POLL,
+    &OPERATION_LONG_POLL,
     &CROSS_NAMESPACE,
     &PACED_IDS,
     &SIGNAL_LINKS,

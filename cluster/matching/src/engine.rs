@@ -258,10 +258,18 @@ impl Engine {
 
     /// What a setting is for a task queue.
     pub(crate) fn setting<T: Setting>(&self, setting: &'static Key<T>, queue: &TaskQueueKey) -> T {
-        let namespace = self.registry.by_id(&queue.namespace_id);
+        self.setting_by_name(setting, &queue.namespace_id, &queue.name)
+    }
+
+    pub(crate) fn setting_by_name<T: Setting>(
+        &self,
+        setting: &'static Key<T>,
+        namespace_id: &proto_ids::NamespaceId,
+        queue: &str,
+    ) -> T {
+        let namespace = self.registry.by_id(namespace_id);
         let namespace = namespace.as_ref().map_or("", |n| n.name.as_str());
-        self.settings
-            .get_for_task_queue(setting, namespace, &queue.name)
+        self.settings.get_for_task_queue(setting, namespace, queue)
     }
 
     /// Tells the queue what operators configured, and what the format level allows.

@@ -18,6 +18,7 @@ pub mod matcher;
 mod metrics;
 mod pace;
 mod partition;
+mod polls;
 mod queue;
 mod quota;
 mod service;
@@ -36,6 +37,7 @@ pub fn settings() -> impl Iterator<Item = &'static dyn AnyKey> {
         .iter()
         .chain(workers::SETTINGS)
         .chain(partition::SETTINGS)
+        .chain(polls::SETTINGS)
         .chain(quota::SETTINGS);
     others.copied().chain([fairness])
 }

@@ -3,7 +3,7 @@
 
 use cluster_runtime::telemetry::{Bounded, Metrics};
 use namespaces::Registry;
-use prometheus::{HistogramVec, IntCounterVec, IntGaugeVec};
+use prometheus::{GaugeVec, HistogramVec, IntCounterVec, IntGaugeVec};
 use proto_ids::Timestamp;
 use proto_messages::{temporal::api::enums::v1::TaskQueueType, time::from_proto};
 
@@ -31,6 +31,8 @@ pub(crate) struct MatchingMetrics {
     waited: HistogramVec,
     dispatch: HistogramVec,
     backlog: IntGaugeVec,
+    backlog_age: GaugeVec,
+    unpolled: IntCounterVec,
 }
 
 impl MatchingMetrics {
@@ -68,6 +70,16 @@ impl MatchingMetrics {
             backlog: metrics.gauges(
                 "approximate_backlog_count",
                 "Tasks waiting in a task queue.",
+                QUEUE,
+            ),
+            backlog_age: metrics.float_gauges(
+                "approximate_backlog_age_seconds",
+                "Age of the oldest task that waits in a task queue.",
+                QUEUE,
+            ),
+            unpolled: metrics.counters(
+                "no_poller_tasks",
+                "Tasks written to the backlog of a task queue that no worker has polled in the last ten seconds.",
                 QUEUE,
             ),
         }
@@ -110,7 +122,12 @@ impl MatchingMetrics {
 
     /// A task went to the backlog.
     pub(crate) fn spilled(&self, queue: &Queue) {
-        self.with(queue, |labels| self.spilled.with_label_values(labels).inc());
+        self.with(queue, |labels| {
+            self.spilled.with_label_values(labels).inc();
+            if !queue.has_worker() {
+                self.unpolled.with_label_values(labels).inc();
+            }
+        });
     }
 
     /// How many tasks wait in each of these queues. Those that share a label are added up.
@@ -118,7 +135,10 @@ impl MatchingMetrics {
         if round == Round::All {
             self.backlog.reset();
         }
+        // Every round has all the queues that have tasks.
+        self.backlog_age.reset();
         for queue in queues {
+            let age = queue.backlog_age().as_secs_f64();
             let (before, now) = queue.count_anew();
             let waiting = if round == Round::All {
                 now
@@ -126,7 +146,9 @@ impl MatchingMetrics {
                 now - before
             };
             self.with(queue, |labels| {
-                self.backlog.with_label_values(labels).add(waiting)
+                self.backlog.with_label_values(labels).add(waiting);
+                let oldest = self.backlog_age.with_label_values(labels);
+                oldest.set(oldest.get().max(age));
             });
         }
     }

@@ -1,6 +1,6 @@
 //! The RPCs.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use cluster_deployments::Version;
 use cluster_rpc::{deadline, matching::partition_name, status};
@@ -24,6 +24,7 @@ use tonic::{Request, Response, Status};
 use crate::{
     engine::{Engine, MatchingDeps},
     partition,
+    polls::{self, LONG_POLL, RETURN_BUDGET},
     queue::{Part, Queue},
     quota::Quota,
     task::{Origin, QueryTask, Waiting},
@@ -38,11 +39,6 @@ mod poll;
 mod start;
 mod urgent;
 mod workers;
-
-/// A poll waits this long at most.
-const LONG_POLL: Duration = Duration::from_secs(59);
-/// Time kept back from the caller's deadline for the way home.
-const RETURN_BUDGET: Duration = Duration::from_secs(1);
 
 const WORKFLOW: i32 = TaskQueueType::Workflow as i32;
 const ACTIVITY: i32 = TaskQueueType::Activity as i32;
@@ -119,19 +115,6 @@ fn key_of(
     }
 }
 
-fn poll_until<T>(request: &Request<T>, partition: i32) -> Instant {
-    let most = if partition == 0 {
-        LONG_POLL
-    } else {
-        partition::POLL_WAIT
-    };
-    let wait = match deadline::timeout_of(request.metadata()) {
-        Some(timeout) => timeout.saturating_sub(RETURN_BUDGET).min(most),
-        None => most,
-    };
-    Instant::now() + wait
-}
-
 fn no_queue() -> Status {
     status::invalid_argument("TaskQueue is not set on request.")
 }
@@ -161,7 +144,15 @@ impl matching_service_server::MatchingService for MatchingService {
         'a: 'call,
         Self: 'call,
     {
-        let until = poll_until(&request, request.get_ref().partition);
+        let poll = request.get_ref();
+        let queue = poll.request.as_ref().and_then(|r| r.task_queue.as_ref());
+        let until = polls::until(
+            &self.engine,
+            request.metadata(),
+            &poll.namespace_id,
+            queue,
+            poll.partition,
+        );
         let request = request.into_inner();
         Box::pin(async move { self.poll_for_workflow_task(&request, until).await })
     }
@@ -174,7 +165,15 @@ impl matching_service_server::MatchingService for MatchingService {
         'a: 'call,
         Self: 'call,
     {
-        let until = poll_until(&request, request.get_ref().partition);
+        let poll = request.get_ref();
+        let queue = poll.request.as_ref().and_then(|r| r.task_queue.as_ref());
+        let until = polls::until(
+            &self.engine,
+            request.metadata(),
+            &poll.namespace_id,
+            queue,
+            poll.partition,
+        );
         let request = request.into_inner();
         Box::pin(async move { self.poll_for_activity_task(&request, until).await })
     }
@@ -288,7 +287,15 @@ impl matching_service_server::MatchingService for MatchingService {
         &self,
         request: Request<PollNexusTaskQueueRequest>,
     ) -> Result<Response<api::PollNexusTaskQueueResponse>, Status> {
-        let until = poll_until(&request, 0);
+        let poll = request.get_ref();
+        let queue = poll.request.as_ref().and_then(|r| r.task_queue.as_ref());
+        let until = polls::until(
+            &self.engine,
+            request.metadata(),
+            &poll.namespace_id,
+            queue,
+            0,
+        );
         self.poll_for_nexus_task(request.into_inner(), until)
             .await
             .map(Response::new)

@@ -150,13 +150,24 @@ fn release() -> Release {
     Release::current(env!("MERIDIAN_BUILD_COMMIT"))
 }
 
+/// Temporal's CLI also takes the flags of `server start-dev` before those two words.
+fn command_line() -> Vec<std::ffi::OsString> {
+    let mut words = Vec::from_iter(std::env::args_os());
+    let starts_with_flag = (words.get(1)).is_some_and(|w| w.as_encoded_bytes().starts_with(b"-"));
+    let command = (words.windows(2)).position(|pair| pair == ["server", "start-dev"]);
+    if let Some(at) = command.filter(|_| starts_with_flag) {
+        words[1..at + 2].rotate_right(2);
+    }
+    words
+}
+
 fn parse_arguments() -> Result<Arguments, clap::Error> {
     if let Some(program) = health_check::Program::from_invocation() {
         let command = Command::HealthCheck(Box::new(program?));
         return Ok(Arguments { command });
     }
     let matches = overview::group_commands(Arguments::command())
-        .try_get_matches()
+        .try_get_matches_from(command_line())
         .map_err(|error| overview::suggest_nested(&Arguments::command(), error))?;
     Arguments::from_arg_matches(&matches)
 }

@@ -20,6 +20,8 @@ pub struct ServiceMetrics {
     errors: IntCounterVec,
     by_type: IntCounterVec,
     exhausted: IntCounterVec,
+    not_found: IntCounterVec,
+    already_started: IntCounterVec,
     latency: HistogramVec,
     pending: IntGaugeVec,
     /// Those in use, so that a call looks up a name instead of a set of labels for each meter.
@@ -70,6 +72,16 @@ impl ServiceMetrics {
             exhausted: metrics.counters(
                 "service_errors_resource_exhausted",
                 "Calls rejected because a limit was reached.",
+                LABELS,
+            ),
+            not_found: metrics.counters(
+                "service_errors_entity_not_found",
+                "Calls that failed with NOT_FOUND.",
+                LABELS,
+            ),
+            already_started: metrics.counters(
+                "service_errors_execution_already_started",
+                "Calls that failed with ALREADY_EXISTS, such as a start whose workflow id is in use.",
                 LABELS,
             ),
             latency: metrics.latencies(
@@ -124,9 +136,15 @@ impl ServiceMetrics {
         self.by_type
             .with_label_values(&[self.service, name, namespace, error_type(code)])
             .inc();
-        if code == Code::ResourceExhausted {
+        let of_code = match code {
+            Code::ResourceExhausted => Some(&self.exhausted),
+            Code::NotFound => Some(&self.not_found),
+            Code::AlreadyExists => Some(&self.already_started),
+            _ => None,
+        };
+        if let Some(counter) = of_code {
             let labels = [self.service, name, namespace];
-            self.exhausted.with_label_values(&labels).inc();
+            counter.with_label_values(&labels).inc();
         }
         if !is_the_callers(code) {
             meters.errors.inc();

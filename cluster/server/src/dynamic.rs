@@ -12,6 +12,10 @@ use cluster_runtime::{
 };
 use tokio::sync::watch;
 
+mod temporal_keys;
+
+use temporal_keys::{ALIASES, FIXED, ONCE_IGNORED, RENAMED};
+
 use crate::config::{
     DynamicConfig, DynamicEntry, FileDigest, distance, dynamic_entries, parse_duration, read_text,
 };
@@ -26,33 +30,6 @@ const UNSUPPORTED_CONSTRAINTS: [&str; 5] = [
     "historytasktype",
     "namespaceid",
     "shardid",
-];
-
-/// Temporal's settings that Meridian 0.4.0 ignored. A file that was valid then must stay valid, so
-/// an invalid value of one of these skips its entry instead of failing the file.
-const ONCE_IGNORED: [&str; 4] = [
-    "activity.enableCallbacks",
-    "history.archivalProcessorSchedulerWorkerCount",
-    "matching.wv.VersionDrainageStatusRefreshInterval",
-    "worker.historyScannerEnabled",
-];
-
-/// Earlier names of Temporal's settings, and their current names.
-const RENAMED: [(&str, &str); 1] = [(
-    "component.callbacks.allowedAddresses",
-    "callback.allowedAddresses",
-)];
-
-/// The names that Temporal 1.33 gave to settings, and Meridian's names. A file can use either.
-const ALIASES: [(&str, &str); 2] = [
-    (
-        "system.workflowTimeSkippingEnabled",
-        "frontend.WorkflowTimeSkippingEnabled",
-    ),
-    (
-        "system.timeSkippingMaxSkipPerSession",
-        "frontend.WorkflowTimeSkippingMaxSkipPerSession",
-    ),
 ];
 
 /// The content of a file.
@@ -188,6 +165,13 @@ fn remarks(unknown: &[String]) -> Vec<String> {
             .find(|(old, _)| old.eq_ignore_ascii_case(key))
         {
             lines.push(format!("ignoring {key}; the setting is now named {name}"));
+            continue;
+        }
+        if let Some((_, behaviour)) = FIXED
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(key))
+        {
+            lines.push(format!("{key} has no effect: {behaviour}"));
             continue;
         }
         let folded = key.to_lowercase();
@@ -370,8 +354,12 @@ mod tests {
 
     #[test]
     fn an_alias_sets_its_setting_and_never_fails_the_file() {
-        for ((alias, name), value) in ALIASES.into_iter().zip(["true", "5"]) {
-            let text = format!("{alias}: [{{ value: {value} }}, {{ value: wrong }}]");
+        for &(alias, name) in ALIASES {
+            let known = known_settings();
+            let setting = known.iter().find(|key| key.name() == name).unwrap();
+            assert!(setting.doc().contains(alias), "{alias}");
+            let value = setting.default_text();
+            let text = format!("{alias}: [{{ value: {value} }}, {{ value: [wrong] }}]");
             let found = parse(&text).unwrap();
             assert_eq!(found.values[name].len(), 1);
             assert_eq!(notes(&found).len(), 1);
@@ -380,7 +368,7 @@ mod tests {
 
     #[test]
     fn an_invalid_value_that_an_earlier_release_ignored_is_only_reported() {
-        for name in ONCE_IGNORED {
+        for &name in ONCE_IGNORED {
             let found = parse(&format!("{name}: [{{ value: [yes] }}]")).unwrap();
             assert!(found.values.is_empty(), "{name}");
             assert!(found.warnings[0].contains("skipped"), "{name}");

@@ -13,7 +13,7 @@ use schema_store::StoreError;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    config::{self, ImageInputs, NodeConfig},
+    config::{self, ConfigError, ImageInputs, NodeConfig},
     datastore::{self, SchemaAction},
     schema_guard,
 };
@@ -85,9 +85,43 @@ pub(crate) async fn load() -> anyhow::Result<(NodeConfig, PathBuf)> {
         _ if name.ends_with("_SEEDS") => variable(name).map(config::bracket_ipv6),
         _ => variable(name),
     };
-    let mut config = config::parse(TEMPLATE, Path::new(SOURCE), &environment)?;
+    let parsed = config::parse(TEMPLATE, Path::new(SOURCE), &environment);
+    let mut config = parsed.map_err(|error| name_variables(error, &environment))?;
     config.notices.extend(unused);
     Ok((config, SOURCE.into()))
+}
+
+/// Replaces the template's line number, which the user cannot look up, by the variables of that line.
+fn name_variables(
+    error: ConfigError,
+    environment: &dyn Fn(&str) -> Option<String>,
+) -> anyhow::Error {
+    let ConfigError::Parse { problem, .. } = &error else {
+        return error.into();
+    };
+    let numbered = problem.strip_prefix("line ").and_then(|rest| {
+        let (number, text) = rest.split_once(": ")?;
+        let index = number.parse::<usize>().ok()?.checked_sub(1)?;
+        Some((TEMPLATE.lines().nth(index)?, text))
+    });
+    let Some((line, text)) = numbered else {
+        return error.into();
+    };
+    // A message that quotes a value has that value's variable in its place.
+    let references = if text.contains("${") { text } else { line };
+    let names = (references.split("${").skip(1)).filter_map(|rest| rest.split([':', '}']).next());
+    let describe = |name: &str| {
+        let value = environment(name)?;
+        // Any other value may be or contain a secret.
+        let is_public = ["_PORT", "_IP", "_BROADCAST_ADDRESS", "_VERIFICATION"];
+        Some(if is_public.iter().any(|end| name.ends_with(end)) {
+            format!("{name}={value:?}: ")
+        } else {
+            format!("{name}: ")
+        })
+    };
+    let variables = String::from_iter(names.filter_map(describe));
+    anyhow!("{SOURCE}: {variables}{text}")
 }
 
 /// Container runtimes set `HOSTNAME`, and map it to the container's address in /etc/hosts.
@@ -178,6 +212,40 @@ impl AutoSetup {
         match manager.register(namespace).await {
             Ok(_) | Err(Refusal::NamespaceExists) => Ok(()),
             Err(error) => Err(error).context("cannot register the default namespace"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_names_its_variable_and_no_line() {
+        let internode = "TEMPORAL_TLS_INTERNODE_DISABLE_HOST_VERIFICATION";
+        for (name, value) in [
+            ("TEMPORAL_BROADCAST_ADDRESS", "history-1"),
+            ("BIND_ON_IP", "everywhere"),
+            ("DB_PORT", "fifty"),
+            (internode, "true"),
+        ] {
+            let variables = [
+                (name, value),
+                ("DB", "postgres12"),
+                ("POSTGRES_SEEDS", "db"),
+                ("POSTGRES_USER", "meridian"),
+                ("TEMPORAL_TLS_SERVER_CERT", "server.pem"),
+                ("TEMPORAL_TLS_SERVER_KEY", "server.key"),
+                ("TEMPORAL_TLS_SERVER_CA_CERT", "ca.pem"),
+            ];
+            let environment = |wanted: &str| {
+                let found = variables.iter().find(|(name, _)| *name == wanted);
+                found.map(|(_, value)| (*value).to_owned())
+            };
+            let error = config::parse(TEMPLATE, Path::new(SOURCE), &environment).unwrap_err();
+            let text = name_variables(error, &environment).to_string();
+            assert!(text.contains(&format!("{name}={value:?}")), "{text}");
+            assert!(!text.contains("line "), "{text}");
         }
     }
 }

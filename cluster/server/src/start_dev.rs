@@ -28,11 +28,7 @@ use crate::{
 const RETENTION: Duration = Duration::from_secs(24 * 3_600);
 
 /// Settings that SDKs pass unasked. Meridian always behaves as they request, so it does not warn.
-const IMPLIED_SETTINGS: [(&str, bool); 3] = [
-    ("frontend.enableServerVersionCheck", false),
-    ("frontend.enableUpdateWorkflowExecution", true),
-    ("frontend.enableUpdateWorkflowExecutionAsyncAccepted", true),
-];
+const IMPLIED_SETTINGS: [(&str, bool); 1] = [("frontend.enableServerVersionCheck", false)];
 
 /// Runs a development server until a signal or a failure.
 pub fn start_dev(
@@ -46,6 +42,12 @@ async fn run(args: StartDevArgs, mut env: Env) -> anyhow::Result<ExitCode> {
     args.check_supported()?;
     let config = node_config(&args)?;
     logs(&config)?;
+    for notice in args.ignored() {
+        tracing::warn!("{notice}");
+    }
+    if let Some(database) = &args.db_filename {
+        forget_deleted(database)?;
+    }
     if args.log_config {
         eprintln!("{config:#?}");
     }
@@ -55,6 +57,27 @@ async fn run(args: StartDevArgs, mut env: Env) -> anyhow::Result<ExitCode> {
     let served = serve(&args, &node, &network).await;
     let stopped = node.stop().await;
     served.and(stopped).map(|()| ExitCode::SUCCESS)
+}
+
+/// Removes the files that a deleted database has left beside it. A production server refuses to start
+/// then, but deleting the file is how a developer resets this one.
+fn forget_deleted(database: &Path) -> anyhow::Result<()> {
+    let is_missing = |error: &std::io::Error| error.kind() == std::io::ErrorKind::NotFound;
+    // A link to a volume that is not mounted is not a deleted file.
+    if !database.symlink_metadata().is_err_and(|e| is_missing(&e)) {
+        return Ok(());
+    }
+    for suffix in [".mark", "-wal", "-shm"] {
+        let mut path = database.as_os_str().to_owned();
+        path.push(suffix);
+        match std::fs::remove_file(&path) {
+            Err(error) if !is_missing(&error) => {
+                return Err(error).with_context(|| format!("cannot delete {}", path.display()));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn node_config(args: &StartDevArgs) -> anyhow::Result<NodeConfig> {

@@ -364,6 +364,7 @@ impl Shards {
         rollback::continue_on(&shard, basis);
         *slot.shard.write() = Some(shard.clone());
         self.count_owned();
+        host.meters.shards_acquired.inc();
         shard.recover(stored, first);
         Ok(shard)
     }
@@ -405,6 +406,7 @@ impl Shards {
                     if changed.is_err() {
                         return;
                     }
+                    host.meters.ring_changes.inc();
                 }
                 () = host.lost.notified() => {}
                 () = tokio::time::sleep(AGAIN), if missing > 0 => {}

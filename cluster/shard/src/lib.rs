@@ -58,6 +58,7 @@ mod record;
 mod regenerate;
 mod rejections;
 mod rollback;
+mod run_metrics;
 mod scrub;
 mod shard;
 mod small_batches;

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_core::Limits;
+use cluster_core::{DefaultRetry, Limits};
 use cluster_runtime::{
     AnyKey, Key, Settings,
     settings::{FOREVER, UNLIMITED},
@@ -57,12 +57,13 @@ keys! {
     CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Maximum number of pending child workflows per run. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
     SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Maximum number of pending signals per run to other workflows. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
     CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Maximum number of pending requests per run to cancel other workflows. 0 means no limit.", if_not_positive(UNLIMITED), per_namespace();
-    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Maximum number of pending Nexus operations per run.", per_namespace();
+    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Maximum number of pending Nexus operations per run. Also named `nexusoperation.limit.operation.concurrencyPerWorkflow.max`.", per_namespace();
     FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Maximum size in bytes of the failure that is stored while an activity is retried.", per_namespace();
     BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Maximum total size in bytes of a run's buffered events.", per_namespace();
     SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Maximum number of signals per run. 0 means no limit.", if_not_positive(i64::MAX), per_namespace();
     BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Maximum number of buffered events per run.", per_namespace();
-    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. Continue-as-new is suggested at 90% of it. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
+    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
+    UPDATES_SUGGEST: f64 = "history.maxTotalUpdates.suggestContinueAsNewThreshold", 0.9, "Share of `history.maxTotalUpdates` at which continue-as-new is suggested. 0 means never.", per_namespace();
     UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Maximum number of in-flight updates per run. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
     UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Maximum total size in bytes of a run's updates that its worker has not accepted yet. 0 means no limit.", if_zero(UNLIMITED), per_namespace();
     UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Maximum number of completion callbacks per update.", per_namespace();
@@ -90,6 +91,15 @@ pub(crate) fn tail(settings: &Settings) -> TailLimit {
         tasks: settings.get(&TASKS_KEPT).max(1),
         bytes: settings.get(&TASKS_KEPT_BYTES).max(4 << 10),
         age: age.unwrap_or(Duration::MAX),
+    }
+}
+
+fn retry(defaults: limits::RetryDefaults) -> DefaultRetry {
+    DefaultRetry {
+        initial_interval: defaults.initial_interval,
+        backoff_coefficient: defaults.backoff_coefficient,
+        maximum_interval_coefficient: defaults.maximum_interval_coefficient,
+        maximum_attempts: defaults.maximum_attempts,
     }
 }
 
@@ -166,6 +176,10 @@ impl NamespaceLimits {
             callbacks_limit: s.get_for_namespace(&limits::CALLBACKS, name),
             update_callbacks_limit: s.get_for_namespace(&UPDATE_CALLBACKS, name),
             updates_limit: s.get_for_namespace(&UPDATES, name),
+            updates_suggest_share: s.get_for_namespace(&UPDATES_SUGGEST, name),
+            nexus: limits::of_nexus_operations(s, name),
+            default_activity_retry: retry(s.get_for_namespace(&limits::ACTIVITY_RETRY, name)),
+            default_workflow_retry: retry(s.get_for_namespace(&limits::WORKFLOW_RETRY, name)),
             updates_in_flight_limit: s.get_for_namespace(&UPDATES_IN_FLIGHT, name),
             updates_in_flight_size_limit: s.get_for_namespace(&UPDATES_IN_FLIGHT_SIZE, name),
             blob_size_error: s.get_for_namespace(&limits::BLOB_SIZE, name),

@@ -8,6 +8,8 @@ use cluster_shard_state::{ExecutionMode, Outcome};
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use schema_store::execution::{CommitBatch, RunUpdate};
 
+use crate::run_metrics::RunMeters;
+
 /// Upper bounds of batch sizes.
 const SIZES: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0];
 
@@ -25,6 +27,11 @@ pub(crate) struct Meters {
     pub(crate) batch_size: Histogram,
     pub(crate) lane_waiting: IntGaugeVec,
     pub(crate) shards_owned: IntGauge,
+    pub(crate) shards_acquired: IntCounter,
+    pub(crate) shards_removed: IntCounter,
+    pub(crate) shards_lost: IntCounter,
+    pub(crate) ring_changes: IntCounter,
+    pub(crate) runs: RunMeters,
     pub(crate) queue_waiting: IntGaugeVec,
     pub(crate) spilled_tasks: IntGauge,
     task_requests: IntCounterVec,
@@ -81,6 +88,11 @@ rows: m.counters("meridian_commit_rows_total", "Rows of history, outbox and time
                 &["lane"],
             ),
             shards_owned: m.gauge("numshards_gauge", "Shards that this process owns."),
+            shards_acquired: m.counter("sharditem_created_count", "Shards that this process has acquired."),
+            shards_removed: m.counter("sharditem_removed_count", "Shards that this process has released or lost."),
+            shards_lost: m.counter("shard_closed_count", "Shards that this process has lost without releasing them."),
+            ring_changes: m.counter("membership_changed_count", "Changes of the set of history hosts that this history host has seen."),
+            runs: RunMeters::new(m),
             queue_waiting: m.gauges(
                 "meridian_queue_waiting",
                 "History tasks waiting in memory, by queue.",

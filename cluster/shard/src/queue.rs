@@ -15,6 +15,7 @@ mod spill;
 pub(crate) mod timer;
 mod transfer;
 pub(crate) mod visibility;
+pub(crate) mod visibility_row;
 mod wait_list;
 mod worker_checks;
 pub(crate) mod workers;

@@ -248,8 +248,10 @@ impl Shard {
             }
             Stage::Owned => {
                 tracing::warn!(shard = %self.id(), range = %self.range(), why, "lost the shard");
+                self.0.host.meters.shards_lost.inc();
             }
         }
+        self.0.host.meters.shards_removed.inc();
         self.0.lost.cancel();
         self.0.cache.clear(&self.0.host);
         self.0.write_behind.lock().clear();

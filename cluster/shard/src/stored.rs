@@ -130,7 +130,7 @@ impl StoredShard {
 
 /// The visibility row that a run has to have, but for its version.
 pub fn visibility_of(run: &MutableState) -> VisibilityRecord {
-    crate::queue::visibility::record_of(run, 0)
+    crate::queue::visibility_row::record_of(run, 0)
 }
 
 /// Moves the search attributes of `row`, which [`visibility_of`] built for `run`, to the fields

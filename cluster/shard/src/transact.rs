@@ -10,6 +10,7 @@ use tracing::Instrument;
 use crate::{
     error::{Ended, ReadError, ShardError, TxnError, UpdateError},
     record,
+    run_metrics::ScheduleCounts,
     shard::{Shard, key_of},
     txn::{Announcement, Mode, PossibleDuplicate, Txn},
 };
@@ -210,9 +211,14 @@ async fn decide<T>(
     let Some(ms) = txn.run(&run_id).await? else {
         return Ok(Err(Ended::NotFound));
     };
+    let before = ScheduleCounts::of(ms);
     match f(ms, &context.borrowed()) {
         Ok((transition, value)) => {
             let (next_event_id, closed) = (ms.execution_info.next_event_id, !ms.is_running());
+            if let Some((before, after)) = before.zip(ScheduleCounts::of(ms)) {
+                let meters = &txn.shard().0.host.meters.runs;
+                meters.count_schedule(txn.namespace().name.as_str(), before, after);
+            }
             let reply = txn.put(&run_id, transition)?;
             Ok(Ok(Updated {
                 value,

@@ -195,6 +195,10 @@ impl Txn {
     /// Stages a decision made on a loaded run: events on its current branch, its changed parts, tasks, and
     /// the run that continues it, which becomes current.
     pub fn put(&mut self, run_id: &RunId, transition: Transition) -> Result<Reply, ShardError> {
+        if self.mode == Mode::Active && !matches!(transition.durability, Durability::None) {
+            let meters = &self.shard().0.host.meters.runs;
+            meters.count(self.namespace.name.as_str(), &transition);
+        }
         let slot = self.slot(run_id)?;
         let branch = branch_of(&slot.mutable_state)?;
         let nodes = transition.events.into_iter().map(|b| node_of(&branch, b));

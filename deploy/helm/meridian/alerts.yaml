@@ -73,6 +73,18 @@ groups:
           summary: In cluster {{ $labels.cluster }}, the backup of {{ $labels.namespace }} cannot restore the last two minutes.
           runbook_url: docs/guides/restore-a-namespace.md#monitor-the-backup
 
+      - alert: MeridianScheduledTimesMissed
+        # A process that starts after an outage exports its first misses without an earlier 0.
+        expr: |
+          sum by (cluster, namespace) (
+            increase(schedule_missed_catchup_window[15m]) > 0
+            or (schedule_missed_catchup_window > 0 unless schedule_missed_catchup_window offset 15m)
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: In cluster {{ $labels.cluster }}, schedules of {{ $labels.namespace }} have missed scheduled times.
+          runbook_url: docs/guides/monitoring.md#missed-scheduled-times
+
       - alert: MeridianCallsFailing
         expr: |
           sum by (cluster) (rate(service_errors{service_name="frontend"}[5m]))

@@ -12,6 +12,15 @@ use crate::{
 };
 
 impl Manager {
+    pub(super) fn bounds(&self, request: &super::Request<'_>) -> rules::Bounds {
+        // Only an update adds bad binaries, whose limit is the one that depends on the namespace.
+        let name = match request {
+            super::Request::Update(name, _) => name.as_str(),
+            _ => "",
+        };
+        crate::limits::of_configuration(self.0.registry.settings(), name)
+    }
+
     /// Sets the witness of all clones. Only the first call has an effect.
     pub fn set_witness(&self, witness: Arc<dyn Revoker>) {
         self.0.witness.get_or_init(|| witness);

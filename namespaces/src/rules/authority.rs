@@ -162,6 +162,7 @@ mod tests {
         let stamp = Stamp {
             now: Default::default(),
             notification_version: 1,
+            bounds: crate::rules::Bounds::DEFAULT,
         };
         let change = update(&samples::topology("east"), namespace, wanted, stamp);
         *namespace = change.unwrap().unwrap().namespace;

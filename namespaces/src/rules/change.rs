@@ -1,5 +1,7 @@
 //! The result of a rule: the namespace as it is to be written, and whether other clusters are notified.
 
+use std::time::Duration;
+
 use proto_ids::Timestamp;
 use proto_messages::temporal::server::api::enums::v1::NamespaceOperation;
 
@@ -12,6 +14,34 @@ pub struct Stamp {
     pub now: Timestamp,
     /// The counter's value the write will get.
     pub notification_version: i64,
+    /// What the settings allow a client to configure.
+    pub bounds: Bounds,
+}
+
+/// Limits on a client's change of a namespace. A peer's change is not held to them.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// The minimum retention of a local namespace.
+    pub retention_min_local: Duration,
+    /// The minimum retention of a global namespace.
+    pub retention_min_global: Duration,
+    /// The maximum number of bad binaries.
+    pub bad_binaries: usize,
+}
+
+impl Bounds {
+    /// Temporal's defaults.
+    pub const DEFAULT: Self = Self {
+        retention_min_local: Duration::from_secs(3_600),
+        retention_min_global: Duration::from_secs(86_400),
+        bad_binaries: 10,
+    };
+}
+
+impl Default for Bounds {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
 }
 
 /// A write.

@@ -61,7 +61,7 @@ pub fn register_copy(
     // A backup is input, so it may have more than `copied_settings` returns.
     namespace.archival = Archival::default();
     (namespace.data).retain(|key, _| !PROTECTED_KEYS.contains(&key.as_str()));
-    check_retention(namespace.retention, namespace.is_global)?;
+    check_retention(namespace.retention, namespace.is_global, stamp)?;
     Ok(Change::of(None, namespace))
 }
 

@@ -56,7 +56,7 @@ pub fn register(
             return Err(Refusal::invalid(NOT_MASTER));
         }
     }
-    check_retention(wanted.retention, wanted.is_global)?;
+    check_retention(wanted.retention, wanted.is_global, stamp)?;
     let active_cluster = match wanted.active_cluster.is_empty() {
         true => topology.current.clone(),
         false => wanted.active_cluster,
@@ -94,12 +94,16 @@ pub fn register(
 pub(crate) const NOT_MASTER: &str =
     "Cluster is not master cluster, cannot do namespace registration or namespace update.";
 
-/// Least retention of local and of global namespaces.
-const MIN_LOCAL: Duration = Duration::from_secs(3_600);
-const MIN_GLOBAL: Duration = Duration::from_secs(86_400);
-
-pub(super) fn check_retention(retention: Duration, is_global: bool) -> Result<(), Refusal> {
-    let least = if is_global { MIN_GLOBAL } else { MIN_LOCAL };
+pub(super) fn check_retention(
+    retention: Duration,
+    is_global: bool,
+    stamp: Stamp,
+) -> Result<(), Refusal> {
+    let least = if is_global {
+        stamp.bounds.retention_min_global
+    } else {
+        stamp.bounds.retention_min_local
+    };
     if retention < least {
         return Err(Refusal::invalid(
             "A valid retention period is not set on request.",

@@ -283,6 +283,7 @@ mod tests {
         let stamp = Stamp {
             now: Default::default(),
             notification_version: 1,
+            bounds: crate::rules::Bounds::DEFAULT,
         };
         let weights = [
             ("stranger", 1.0),

@@ -25,9 +25,6 @@ use crate::{
     },
 };
 
-/// Most bad binaries of a namespace.
-const MAX_BAD_BINARIES: usize = 10;
-
 /// The changes to a namespace. A field that is empty or `None` stays.
 #[derive(Clone, Debug, Default)]
 pub struct Update {
@@ -201,7 +198,7 @@ fn configure(after: &mut Namespace, config: NamespaceConfig, stamp: Stamp) -> Re
     if let Some(mut retention) = config.workflow_execution_retention_ttl {
         time::cap_duration(Some(&mut retention));
         let retention = time::duration_from_proto(Some(&retention));
-        check_retention(retention, after.is_global)?;
+        check_retention(retention, after.is_global, stamp)?;
         after.retention = retention;
     }
     if config.history_archival_state != 0 {
@@ -217,7 +214,8 @@ fn configure(after: &mut Namespace, config: NamespaceConfig, stamp: Stamp) -> Re
         after.archival.visibility_uri = config.visibility_archival_uri;
     }
     // A merge of two clusters' changes can exceed the limit, which must not block other changes.
-    let limit = MAX_BAD_BINARIES.max(after.bad_binaries.len());
+    let allowed = stamp.bounds.bad_binaries;
+    let limit = allowed.max(after.bad_binaries.len());
     for (checksum, info) in config.bad_binaries.unwrap_or_default().binaries {
         let create_time = Some(time::to_proto(stamp.now));
         after.bad_binaries.insert(
@@ -230,7 +228,7 @@ fn configure(after: &mut Namespace, config: NamespaceConfig, stamp: Stamp) -> Re
     }
     if after.bad_binaries.len() > limit {
         return Err(Refusal::Invalid(format!(
-            "Total resetBinaries cannot exceed the max limit: {MAX_BAD_BINARIES}"
+            "Total resetBinaries cannot exceed the max limit: {allowed}"
         )));
     }
     alias(after, config.custom_search_attribute_aliases)

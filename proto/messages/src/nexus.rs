@@ -6,6 +6,8 @@
 //! The request id carries this because it names the operation in its token, and because it
 //! survives replication and resets.
 
+use std::time::Duration;
+
 use std::collections::HashMap;
 
 use crate::{
@@ -13,17 +15,34 @@ use crate::{
         command::v1::ScheduleNexusOperationCommandAttributes,
         history::v1::NexusOperationScheduledEventAttributes,
     },
-    time::{cap_duration, duration_from_proto},
+    time::{cap_duration, duration_from_proto, duration_to_proto},
 };
 
 /// The endpoint whose operations the server itself handles.
 pub const SYSTEM_ENDPOINT: &str = "__temporal_system";
 
-/// The maximum bytes of a service or operation name.
-pub const NAME_MAX: usize = 1_000;
+/// The limits of an operation.
+#[derive(Clone, Copy, Debug)]
+pub struct OperationLimits {
+    /// The maximum bytes of its service's name.
+    pub service_name: usize,
+    /// The maximum bytes of its name.
+    pub operation_name: usize,
+    /// The maximum bytes of its headers.
+    pub headers: usize,
+    /// The longest schedule-to-close timeout, which an operation without one gets too.
+    pub schedule_to_close: Option<Duration>,
+}
 
-/// The maximum bytes of an operation's headers.
-const HEADERS_MAX: usize = 8_192;
+impl OperationLimits {
+    /// Temporal's defaults.
+    pub const DEFAULT: Self = Self {
+        service_name: 1_000,
+        operation_name: 1_000,
+        headers: 8_192,
+        schedule_to_close: None,
+    };
+}
 
 /// Headers that only servers set.
 const RESERVED: [&str; 10] = [
@@ -69,9 +88,9 @@ pub fn reserved_header(headers: &HashMap<String, String>) -> Option<&String> {
 }
 
 /// Whether the headers are within their size limit.
-pub fn headers_fit(headers: &HashMap<String, String>) -> bool {
+pub fn headers_fit(headers: &HashMap<String, String>, limits: &OperationLimits) -> bool {
     let sizes = headers.iter().map(|(name, value)| name.len() + value.len());
-    sizes.sum::<usize>() <= HEADERS_MAX
+    sizes.sum::<usize>() <= limits.headers
 }
 
 /// Returns the event for a valid command, with capped timeouts and lower-case header names.
@@ -79,7 +98,14 @@ pub fn scheduled_event(
     mut command: ScheduleNexusOperationCommandAttributes,
     endpoint_id: String,
     request_id: String,
+    limits: &OperationLimits,
 ) -> NexusOperationScheduledEventAttributes {
+    let asked = duration_from_proto(command.schedule_to_close_timeout.as_ref());
+    if let Some(limit) = limits.schedule_to_close
+        && (asked.is_zero() || limit < asked)
+    {
+        command.schedule_to_close_timeout = Some(duration_to_proto(limit));
+    }
     cap_duration(command.schedule_to_close_timeout.as_mut());
     let whole = duration_from_proto(command.schedule_to_close_timeout.as_ref());
     for part in [

@@ -134,7 +134,13 @@ impl Description {
                 .count()
                 + 1;
             let hint = cluster_cli_connection::no_break_space_hint(text, &error);
-            anyhow!("line {line}: {}{hint}", error.message())
+            let message = match error.message() {
+                "invalid type: map, expected a sequence" => {
+                    "expected a list; write a table's name in double brackets, as in [[namespace]]"
+                }
+                other => other,
+            };
+            anyhow!("line {line}: {message}{hint}")
         })?;
         description.check()?;
         Ok(description)

@@ -31,3 +31,14 @@ const WITH_TEMPORAL: (&str, &str) = (
     "[temporal]\nname = 'active'\naddress = 'old:7233'\nkeep_replica = true\n[[namespace]]",
 );
 const ONE_HOST: (&str, &str) = ("hosts =", "#");
+
+#[test]
+fn an_error_names_the_key_or_the_remedy() {
+    for (edit, expected) in [
+        (("[[namespace]]", "[namespace]"), "double brackets"),
+        (("witness = \"", "witness = \"not a host "), "witness: "),
+    ] {
+        let error = format!("{:#}", Description::parse(&text(&[edit])).unwrap_err());
+        assert!(error.contains(expected), "{error}");
+    }
+}

@@ -296,7 +296,12 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
             false => self.0.clone(),
         };
         let serving = message.serve(host, call);
-        serving.map(|answer| answer.map(ErasedAnswer::of)).boxed()
+        let counted = serving.inspect(|answer| {
+            if answer.is_ok() {
+                (host.metrics.actions).count_call(call.namespace.name.as_str(), R::ROW.name);
+            }
+        });
+        counted.map(|answer| answer.map(ErasedAnswer::of)).boxed()
     }
 
     fn end_poll<'a>(&'a self, host: &'a Host, call: &'a Call) -> BoxFuture<'a, ()> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use namespaces::limits::RetryDefaults;
 use proto_messages::{
     temporal::api::{
         common::v1::RetryPolicy,
@@ -12,16 +13,11 @@ use proto_messages::{
 
 use super::{Checked, refuse};
 
-/// The defaults of absent fields of a retry policy.
-const INITIAL_INTERVAL: Duration = Duration::from_secs(1);
-const COEFFICIENT: f64 = 2.0;
-const MAXIMUM_OF_INITIAL: u32 = 100;
-
 /// An error type of this form means a timeout.
 const TIMEOUT_TYPE: &str = "TemporalTimeout:";
 
 /// Fills the absent fields of a retry policy and refuses one that makes no sense.
-pub(super) fn retry(policy: Option<&mut RetryPolicy>) -> Checked {
+pub(super) fn retry(policy: Option<&mut RetryPolicy>, defaults: RetryDefaults) -> Checked {
     let Some(policy) = policy else {
         return Ok(());
     };
@@ -34,11 +30,11 @@ pub(super) fn retry(policy: Option<&mut RetryPolicy>) -> Checked {
         return refuse("MaximumInterval cannot be negative on retry policy.");
     }
     let initial = match time::duration_from_proto(policy.initial_interval.as_ref()) {
-        Duration::ZERO => INITIAL_INTERVAL,
+        Duration::ZERO => defaults.initial_interval,
         set => set,
     };
     if policy.backoff_coefficient == 0.0 {
-        policy.backoff_coefficient = COEFFICIENT;
+        policy.backoff_coefficient = defaults.backoff_coefficient;
     }
     let maximum = match time::duration_from_proto(policy.maximum_interval.as_ref()) {
         // The default is a multiple of an interval that 64 bits of nanoseconds cannot hold.
@@ -49,7 +45,7 @@ pub(super) fn retry(policy: Option<&mut RetryPolicy>) -> Checked {
                 "InitialInterval cannot exceed 292 years on a retry policy without MaximumInterval.",
             );
         }
-        Duration::ZERO => initial.saturating_mul(MAXIMUM_OF_INITIAL),
+        Duration::ZERO => initial.saturating_mul(defaults.maximum_interval_coefficient as u32),
         set => set,
     };
     // A policy of one attempt never waits, so its intervals are not looked at.
@@ -141,6 +137,10 @@ pub(super) fn id_policies(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn retry(policy: Option<&mut RetryPolicy>) -> Checked {
+        super::retry(policy, RetryDefaults::TEMPORAL)
+    }
 
     fn seconds(seconds: i64) -> Option<prost_types::Duration> {
         Some(prost_types::Duration { seconds, nanos: 0 })

@@ -83,7 +83,8 @@ pub(crate) fn standalone_start(
     }
     if let Some(policy) = &request.retry_policy {
         // On a copy: the defaults of activities are settings, which the history service fills in.
-        policy::retry(Some(&mut policy.clone()))?;
+        let defaults = limits.get(&namespaces::limits::ACTIVITY_RETRY);
+        policy::retry(Some(&mut policy.clone()), defaults)?;
     }
     timeouts(request)?;
     length("request ID", &request.request_id, limits)?;

@@ -5,7 +5,7 @@ use prost::Message;
 use proto_ids::WorkflowId;
 use proto_messages::{
     attributes::Aliases,
-    nexus::{self, NAME_MAX},
+    nexus::{self, OperationLimits},
     temporal::api::{
         common::v1::WorkflowExecution, workflowservice::v1::StartNexusOperationExecutionRequest,
     },
@@ -55,16 +55,21 @@ pub(crate) fn start(
     run(&request.operation_id, "", limits)?;
     length("request_id", &request.request_id, limits)?;
     length("identity", &request.identity, limits)?;
-    for (field, name) in [
-        ("endpoint", &request.endpoint),
-        ("service", &request.service),
-        ("operation", &request.operation),
+    let nexus = limits.of_nexus_operations();
+    for (field, name, limit) in [
+        (
+            "endpoint",
+            &request.endpoint,
+            OperationLimits::DEFAULT.service_name,
+        ),
+        ("service", &request.service, nexus.service_name),
+        ("operation", &request.operation, nexus.operation_name),
     ] {
         match name.len() {
             0 => refuse(format!("{field} is required")),
-            1..=NAME_MAX => storable(field, name),
+            length if length <= limit => storable(field, name),
             length => refuse(format!(
-                "{field} exceeds length limit. Length={length} Limit={NAME_MAX}"
+                "{field} exceeds length limit. Length={length} Limit={limit}"
             )),
         }?;
     }
@@ -93,7 +98,7 @@ pub(crate) fn start(
     if let Some(name) = nexus::reserved_header(&request.nexus_header) {
         return refuse(format!("nexus_header contains a disallowed key: {name:?}"));
     }
-    if !nexus::headers_fit(&request.nexus_header) {
+    if !nexus::headers_fit(&request.nexus_header, &nexus) {
         return refuse("nexus_header exceeds size limit");
     }
     if request.id_reuse_policy != request.id_reuse_policy() as i32

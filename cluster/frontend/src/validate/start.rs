@@ -56,7 +56,10 @@ pub(crate) struct NewWorkflow<'a> {
 /// Checks the common fields, fills in defaults and drops values that stand for nothing.
 pub(crate) fn start(new: NewWorkflow<'_>, limits: Limits<'_>) -> Checked {
     super::execution::new_id("WorkflowId", new.workflow_id, limits)?;
-    policy::retry(new.retry_policy)?;
+    policy::retry(
+        new.retry_policy,
+        limits.get(&namespaces::limits::WORKFLOW_RETRY),
+    )?;
     delay(new.start_delay, new.cron_schedule)?;
     policy::id_policies(new.reuse_policy, new.conflict_policy, new.default_conflict)?;
     length("RequestId", new.request_id, limits)?;

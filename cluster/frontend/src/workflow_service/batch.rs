@@ -293,6 +293,7 @@ impl Serve for StopBatchOperationRequest {
 impl Serve for ListBatchOperationsRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<ListBatchOperationsResponse, Status> {
         check_enabled(host, call)?;
+        list::check_filters_enabled(host, call)?;
         let (size, token) = (self.page_size, self.next_page_token);
         let page = list::read(host, call, &jobs(batch::DIVISION, false), size, token).await?;
         Ok(ListBatchOperationsResponse {

@@ -35,6 +35,16 @@ pub(super) struct Page {
     pub(super) next_page_token: bytes::Bytes,
 }
 
+/// Fails if the namespace's lists with a fixed filter are switched off.
+pub(super) fn check_filters_enabled(host: &Host, call: &Call) -> Result<(), Status> {
+    let limits = host.limits(call.namespace.name.as_str());
+    if limits.is_on(&crate::limits::NO_FILTERED_LISTS) {
+        let text = "List is disabled on this namespace.";
+        return Err(cluster_rpc::status::permission_denied(text));
+    }
+    Ok(())
+}
+
 impl Serve for ListWorkflowExecutionsRequest {
     async fn serve(
         self,

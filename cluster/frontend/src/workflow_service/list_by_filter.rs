@@ -32,6 +32,9 @@ impl Serve for ListOpenWorkflowExecutionsRequest {
     ) -> Result<ListOpenWorkflowExecutionsResponse, Status> {
         let mut conditions = vec![is_open()];
         between(&mut conditions, Column::StartTime, self.start_time_filter)?;
+        if self.filters.is_some() {
+            super::list::check_filters_enabled(host, call)?;
+        }
         match self.filters {
             Some(Open::ExecutionFilter(run)) => execution(&mut conditions, run)?,
             Some(Open::TypeFilter(kind)) => {
@@ -56,6 +59,9 @@ impl Serve for ListClosedWorkflowExecutionsRequest {
     ) -> Result<ListClosedWorkflowExecutionsResponse, Status> {
         let mut conditions = vec![Expr::Not(Box::new(is_open()))];
         between(&mut conditions, Column::CloseTime, self.start_time_filter)?;
+        if self.filters.is_some() {
+            super::list::check_filters_enabled(host, call)?;
+        }
         match self.filters {
             Some(Closed::ExecutionFilter(run)) => execution(&mut conditions, run)?,
             Some(Closed::TypeFilter(kind)) => {

@@ -25,6 +25,7 @@ impl Serve for PollWorkflowExecutionUpdateRequest {
         call: &Call,
     ) -> Result<PollWorkflowExecutionUpdateResponse, Status> {
         let limits = host.limits(call.namespace.name.as_str());
+        super::update::check_enabled(limits)?;
         let Some(update) = &self.update_ref else {
             return Err(cluster_rpc::status::invalid_argument(
                 "UpdateRef is not set on request.",

@@ -22,6 +22,11 @@ const RESERVE: Duration = Duration::from_millis(200);
 impl Serve for QueryWorkflowRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<QueryWorkflowResponse, Status> {
         let limits = host.limits(call.namespace.name.as_str());
+        if limits.is_on(&crate::limits::NO_QUERIES) {
+            return Err(status::invalid_argument(
+                "Namespace is not allowed to query, please contact temporal team to re-enable queries.",
+            ));
+        }
         validate::execution(self.execution.as_ref(), limits)?;
         let Some(query) = &self.query else {
             return Err(status::invalid_argument(

@@ -50,6 +50,7 @@ impl Serve for RespondWorkflowTaskCompletedRequest {
         for result in self.query_results.values_mut() {
             validate::failure(result.failure.as_mut());
         }
+        let actions = crate::actions::of_commands(&self.commands);
         let request = history::RespondWorkflowTaskCompletedRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),
@@ -59,6 +60,7 @@ impl Serve for RespondWorkflowTaskCompletedRequest {
             .history
             .respond_workflow_task_completed(request)
             .await?;
+        (host.metrics.actions).count_commands(call.namespace.name.as_str(), &actions);
         if let Some(task) = &mut answer.workflow_task {
             let aliases = &call.namespace.custom_search_attribute_aliases;
             attributes::name_in_history(aliases, task.history.as_mut());

@@ -31,6 +31,7 @@ const PAUSED: &str = "TemporalSchedulePaused";
 impl Serve for ListSchedulesRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<ListSchedulesResponse, Status> {
         enabled(host, call)?;
+        list::check_filters_enabled(host, call)?;
         let query = list::ungrouped(parse(&self.query, call)?)?;
         let size = self.maximum_page_size;
         let page = list::read(host, call, &query, size, self.next_page_token).await?;
@@ -44,6 +45,7 @@ impl Serve for ListSchedulesRequest {
 impl Serve for CountSchedulesRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<CountSchedulesResponse, Status> {
         enabled(host, call)?;
+        list::check_filters_enabled(host, call)?;
         let query = parse(&self.query, call)?;
         let counted = host.visibility.visibility_count(&call.namespace.id, &query);
         let counted = counted.await.map_err(refusal::of_store)?;

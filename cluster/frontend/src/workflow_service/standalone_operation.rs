@@ -40,7 +40,8 @@ impl Serve for StartNexusOperationExecutionRequest {
         let key = call.namespace.signing_key();
         let request_id = nexus::request_id(host.ids.make(), key.map(|key| key_id(key)).as_deref());
         let (run, operation) = standalone_operation::start(self);
-        let operation = nexus::scheduled_event(operation, endpoint_id, request_id);
+        let limits = limits.of_nexus_operations();
+        let operation = nexus::scheduled_event(operation, endpoint_id, request_id, &limits);
         let request = history::StartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
             request: Some(run),

@@ -35,6 +35,16 @@ pub(super) fn identify(request: &mut UpdateWorkflowExecutionRequest, new_id: New
     }
 }
 
+/// Fails if the namespace's updates are switched off.
+pub(super) fn check_enabled(limits: Limits<'_>) -> Result<(), Status> {
+    if limits.is_on(&crate::limits::UPDATES) {
+        return Ok(());
+    }
+    Err(status::permission_denied(
+        "UpdateWorkflowExecution operation is disabled on this namespace.",
+    ))
+}
+
 /// Validates an update, and says what it waits for when its caller did not.
 pub(super) fn check(
     request: &mut UpdateWorkflowExecutionRequest,
@@ -72,6 +82,7 @@ pub(super) fn check(
         validate::callbacks(&mut update.completion_callbacks, limits)?;
     }
     validate::links(&update.links, limits)?;
+    check_enabled(limits)?;
     let wait = request.wait_policy.get_or_insert_default();
     match wait.lifecycle_stage() {
         Stage::Unspecified => wait.set_lifecycle_stage(Stage::Completed),
@@ -80,6 +91,11 @@ pub(super) fn check(
                 Code::PermissionDenied,
                 "UpdateWorkflowExecution issued asynchronously and waiting on update admitted is not supported.",
                 &PermissionDeniedFailure::default(),
+            ));
+        }
+        Stage::Accepted if !limits.is_on(&crate::limits::UPDATES_UNTIL_ACCEPTED) => {
+            return Err(status::permission_denied(
+                "UpdateWorkflowExecution issued asynchronously and waiting on update accepted is disabled on this namespace.",
             ));
         }
         Stage::Accepted | Stage::Completed => {}

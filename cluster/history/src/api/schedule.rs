@@ -1,5 +1,7 @@
 //! Schedules: described, changed, and told of the ends of workflows that they started.
 
+use std::time::Duration;
+
 use proto_messages::{
     meridian::{
         history::v1::{
@@ -10,9 +12,13 @@ use proto_messages::{
     },
     temporal::api::workflowservice::v1::DescribeScheduleResponse,
 };
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-use cluster_core::component::schedule::{PatchSchedule, ReportActions, UpdateSchedule};
+use cluster_core::{
+    MutableState,
+    component::schedule::{PatchSchedule, ReportActions, UpdateSchedule},
+};
 use cluster_rpc::status;
 
 use crate::{
@@ -21,6 +27,11 @@ use crate::{
     error::{self, HistoryError},
 };
 
+/// A description waits this long for the actions in flight, so that it shows the effect of a trigger
+/// or backfill that was acknowledged before it.
+const ACTION_WAIT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// Serves DescribeSchedule. One that was deleted is not found, although its run is kept for a while.
 pub async fn describe(
     engine: &Engine,
@@ -28,11 +39,19 @@ pub async fn describe(
 ) -> Result<DescribeScheduleResponse, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let shard = engine.shard_of(&key).await?;
-    let found = shard
-        .read(&key, |ms| ms.describe_schedule(engine.now()))
-        .await;
-    let found = found.map_err(|e| error::status(e.into(), &key))?;
-    found.ok_or_else(|| error::status(HistoryError::NoRun, &key))
+    let until = Instant::now() + ACTION_WAIT;
+    loop {
+        let is_late = until <= Instant::now();
+        let describe = |ms: &MutableState| {
+            (is_late || !ms.has_action_in_flight()).then(|| ms.describe_schedule(engine.now()))
+        };
+        let found = shard.read(&key, describe).await;
+        match found.map_err(|e| error::status(e.into(), &key))? {
+            Some(found) => return found.ok_or_else(|| error::status(HistoryError::NoRun, &key)),
+            // A watch would not follow the schedule into its next run.
+            None => sleep(POLL_INTERVAL).await,
+        }
+    }
 }
 
 /// Serves UpdateSchedule.

@@ -33,7 +33,11 @@ pub async fn describe(
         let is_early = request.waits_for_end && ms.is_running();
         Some((!is_early).then_some(told))
     };
-    let found = long_poll(engine, &key, &wanted.long_poll_token, timeout, describe).await?;
+    let (seen, limit) = (
+        &wanted.long_poll_token,
+        &crate::settings::ACTIVITY_LONG_POLL,
+    );
+    let found = long_poll(engine, &key, seen, timeout, limit, describe).await?;
     Ok(found.unwrap_or_default())
 }
 
@@ -44,10 +48,15 @@ pub(super) async fn long_poll<T: Send>(
     key: &RunKey,
     seen: &[u8],
     timeout: Option<Duration>,
+    limit: &'static cluster_runtime::Key<Duration>,
     read: impl Fn(&MutableState) -> Option<Option<T>> + Sync,
 ) -> Result<Option<T>, Status> {
     check_token(seen, key)?;
-    let until = engine.long_poll_until(timeout);
+    let namespace = engine.namespace(&key.namespace_id).await?;
+    let until = match (engine.deps.settings).get_for_namespace(limit, namespace.name.as_str()) {
+        Duration::ZERO => engine.long_poll_until(timeout),
+        most => crate::engine::long_poll_deadline(timeout, most),
+    };
     let shard = engine.shard_of(key).await?;
     let found = shard.read(key, |ms| ms.key.clone()).await;
     let run = found.map_err(|e| error::status(e.into(), key))?;

@@ -37,7 +37,11 @@ pub async fn describe(
         let snapshot = || has_reached(ms, stage).then(|| Box::new(ms.clone()));
         ms.is_standalone_operation().then(snapshot)
     };
-    let Some(ms) = long_poll(engine, &key, &wanted.long_poll_token, timeout, read).await? else {
+    let (seen, limit) = (
+        &wanted.long_poll_token,
+        &crate::settings::OPERATION_LONG_POLL,
+    );
+    let Some(ms) = long_poll(engine, &key, seen, timeout, limit, read).await? else {
         return Ok(Default::default());
     };
     let mut response = ms.describe_operation(history(engine, &ms).await?, engine.now());

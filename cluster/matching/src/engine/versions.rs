@@ -85,7 +85,8 @@ impl Engine {
             let found = namespace.deployments.version(own);
             found.is_ok_and(|found| found.status() == WorkerDeploymentVersionStatus::Drained)
         });
-        if is_drained && queue.pollers().is_empty() {
+        let ttl = self.setting(&crate::polls::POLLER_TTL, queue.base());
+        if is_drained && queue.pollers(ttl).is_empty() {
             return Err(status::failed_precondition(format!(
                 "the workflow is pinned to version {}, which is drained and has no pollers. \
                  Start a worker of that version to query the workflow",

@@ -61,6 +61,10 @@ impl Assigned {
         let queue = self.queue.upgrade()?;
         let now = queue.now();
         let mut state = queue.state.lock();
+        // More pollers would only wait for the rate limit too.
+        if state.matcher.holds_back(now) {
+            return None;
+        }
         let workers = state.seen.count().max(1) as f64;
         let may = state
             .advised

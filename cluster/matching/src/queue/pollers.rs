@@ -14,8 +14,6 @@ use crate::task::{Origin, Waiting};
 
 /// A sticky queue without a poller for this long is taken to have lost its worker.
 const STICKY_POLLER_RECENT: Duration = Duration::from_secs(10);
-/// How long a poller is remembered.
-const REMEMBERED_FOR: Duration = Duration::from_secs(300);
 /// How many are remembered: workers choose their identities.
 const REMEMBERED_MAX: usize = 1_000;
 /// A poller's build is remembered only up to this size, because no limit applies to the names of
@@ -96,13 +94,13 @@ impl Pollers {
         self.0.clear();
     }
 
-    /// Those of the last minutes, in the order of their identities.
+    /// Those of the last `ttl`, in the order of their identities.
     #[expect(
         deprecated,
         reason = "older SDKs report their build in the capabilities"
     )]
-    pub(super) fn infos(&mut self, now: Timestamp) -> Vec<PollerInfo> {
-        self.0.retain(|_, poll| now.since(poll.at) < REMEMBERED_FOR);
+    pub(super) fn infos(&mut self, now: Timestamp, ttl: Duration) -> Vec<PollerInfo> {
+        self.0.retain(|_, poll| now.since(poll.at) < ttl);
         let info = |(identity, poll): (&String, &LastPoll)| PollerInfo {
             last_access_time: Some(proto_messages::time::to_proto(poll.at)),
             identity: identity.clone(),
@@ -161,9 +159,9 @@ impl Queue {
     }
 
     /// The pollers, for describe.
-    pub(crate) fn pollers(&self) -> Vec<PollerInfo> {
+    pub(crate) fn pollers(&self, ttl: Duration) -> Vec<PollerInfo> {
         let now = self.now();
-        let mut pollers = self.state.lock().seen.infos(now);
+        let mut pollers = self.state.lock().seen.infos(now, ttl);
         for poller in &mut pollers {
             poller.deployment_options = self
                 .deployment_options()
@@ -195,7 +193,10 @@ mod tests {
                 ..Worker::from("worker")
             };
             pollers.note(worker, Timestamp::ZERO, 1.0);
-            let shown = pollers.infos(Timestamp::ZERO).remove(0).deployment_options;
+            let shown = pollers
+                .infos(Timestamp::ZERO, Duration::MAX)
+                .remove(0)
+                .deployment_options;
             assert_eq!(shown, is_shown.then_some(options));
         }
     }
@@ -207,9 +208,12 @@ mod tests {
         for n in 0..REMEMBERED_MAX as i64 {
             pollers.note(format!("worker-{n:04}").as_str().into(), at(1_000 + n), 1.0);
         }
-        assert_eq!(pollers.infos(at(3_000)).len(), REMEMBERED_MAX);
+        assert_eq!(
+            pollers.infos(at(3_000), Duration::from_secs(300)).len(),
+            REMEMBERED_MAX
+        );
         pollers.note("one-more".into(), at(2_500), 1.0);
-        let infos = pollers.infos(at(3_000));
+        let infos = pollers.infos(at(3_000), Duration::from_secs(300));
         assert_eq!(infos.len(), REMEMBERED_MAX);
         assert_eq!(infos[0].identity, "one-more");
         assert_eq!(infos[1].identity, "worker-0001");

@@ -97,6 +97,14 @@ impl Queue {
         (state.traffic.counted.replace(now).unwrap_or(0), now)
     }
 
+    /// The age of the oldest task in memory.
+    pub(crate) fn backlog_age(&self) -> std::time::Duration {
+        let (now, state) = (self.now(), self.state.lock());
+        let waiting = state.matcher.waiting().filter(|task| !task.is_call());
+        let oldest = waiting.map(created).filter(|at| !at.is_zero()).min();
+        oldest.map(|at| now.since(at)).unwrap_or_default()
+    }
+
     /// Whether nothing waits, nothing did when it was last counted, and nothing is to be deleted.
     pub(crate) fn is_at_rest(&self) -> bool {
         let state = self.state.lock();

@@ -77,10 +77,14 @@ impl MatchingService {
             let sum = by_priority.entry(priority).or_default();
             *sum = total([&*sum, &stats]);
         }
+        let ttl = self.engine.setting(&crate::polls::POLLER_TTL, queue.base());
         let polled = members.iter().find(|member| member.has_worker());
         let (limit, source) = polled.unwrap_or(&queue).effective_limit();
         Ok(api::DescribeTaskQueueResponse {
-            pollers: members.iter().flat_map(|member| member.pollers()).collect(),
+            pollers: members
+                .iter()
+                .flat_map(|member| member.pollers(ttl))
+                .collect(),
             versioning_info: self.engine.route(queue.base()).map(|route| route.info()),
             config: match api_request.report_config {
                 true => self.engine.config_of(&queue),

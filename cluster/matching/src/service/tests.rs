@@ -5,6 +5,8 @@ mod precedence;
 mod rates;
 mod versions;
 
+use std::time::Duration;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cluster_membership::{Member, Membership, Role};

@@ -33,7 +33,7 @@ frontend.namespaceRPS:
   value like 0, so does Meridian. A rate limit of 0 means no limit, whereas Temporal then rejects every call.
 - Keys are case-insensitive. An unknown key is logged and ignored.
 - A value of the wrong type or outside its range invalidates the whole file. The server then refuses to start or, if it
-  is running, keeps the previous values. For the Temporal settings that 0.4.0 ignored, such as
+  is running, keeps the previous values. For the Temporal settings that an earlier release ignored, such as
   `activity.enableCallbacks`, the entry is skipped with a warning instead.
 - Durations are written like `500ms`, `1m30s` or `3d`. A bare number means seconds.
 
@@ -48,6 +48,7 @@ fn kind(key: &dyn AnyKey) -> &'static str {
         (Value::Float(0.5), "number"),
         (Value::Int(1), "integer"),
         (Value::List(Vec::new()), "list"),
+        (Value::Map(Default::default()), "map"),
     ]
     .into_iter()
     .filter(|(_, kind)| is_boolean || *kind != "boolean")

@@ -1,4 +1,5 @@
-//! The flags of Temporal's development server. Those that Meridian cannot honour are rejected.
+//! The flags of Temporal's development server. Those that Meridian cannot honour get a warning,
+//! so that scripts for that server keep working.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -65,22 +66,33 @@ pub struct StartDevArgs {
     #[arg(long, short, default_value = "text", value_parser = ["text", "json"])]
     pub(super) output: String,
     #[arg(long, hide = true)]
-    sqlite_pragma: Option<String>,
+    sqlite_pragma: Vec<String>,
     #[arg(long, hide = true, aliases = ["ui-codec-endpoint", "ui-public-path"])]
     ui_asset_path: Option<String>,
+    // These flags of Temporal's CLI have nothing to act on in a server.
+    #[arg(long = "color", hide = true)]
+    _color: Option<String>,
+    #[arg(long = "time-format", hide = true)]
+    _time_format: Option<String>,
+    #[arg(long = "disable-config-file", hide = true)]
+    _disable_config_file: bool,
+    #[arg(long = "disable-config-env", hide = true)]
+    _disable_config_env: bool,
 }
 
 impl StartDevArgs {
+    /// Describes the flags that have no effect.
+    pub(super) fn ignored(&self) -> Vec<&'static str> {
+        let pragmas = (!self.sqlite_pragma.is_empty())
+            .then_some("ignoring --sqlite-pragma, because Meridian configures SQLite itself");
+        let web_ui = self.ui_asset_path.is_some().then_some(
+            "ignoring --ui-asset-path, --ui-codec-endpoint and --ui-public-path, because Meridian \
+             does not include Temporal's Web UI; run that separately",
+        );
+        pragmas.into_iter().chain(web_ui).collect()
+    }
+
     pub(super) fn check_supported(&self) -> anyhow::Result<()> {
-        anyhow::ensure!(
-            self.sqlite_pragma.is_none(),
-            "--sqlite-pragma is not supported, because Meridian configures SQLite itself"
-        );
-        anyhow::ensure!(
-            self.ui_asset_path.is_none(),
-            "--ui-asset-path, --ui-codec-endpoint and --ui-public-path are not supported, because \
-             Meridian does not include Temporal's Web UI; run that separately"
-        );
         // A loopback port trusts its callers, and the console's port inherits that trust.
         anyhow::ensure!(
             !self.ip.is_loopback()

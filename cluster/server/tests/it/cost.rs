@@ -164,7 +164,8 @@ async fn a_workflow_with_one_activity() {
         history_rows: 4,
         outbox_rows: 4,
         timer_rows: 1,
-        visibility_rows: 1,
+        // The start, the worker's build id and the close.
+        visibility_rows: 3,
         task_attempts: 4,
     };
     let standby = Cost {

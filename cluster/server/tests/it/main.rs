@@ -41,6 +41,8 @@ mod schedules;
 mod shutdown;
 mod standby_queries;
 mod switches;
+mod temporal_metrics;
+mod temporal_settings;
 mod time_skipping;
 mod two_sides;
 mod visibility;

@@ -210,3 +210,58 @@ async fn schedules_start_no_faster_than_their_namespace_may() {
     assert!(begun.elapsed() > Duration::from_millis(1_900));
     stop([west]).await;
 }
+
+#[tokio::test]
+async fn a_description_shows_an_acknowledged_trigger_and_the_metrics_count_it() {
+    simulate();
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    let mut client = west.workflows();
+    client.create_schedule(create("a")).await.unwrap();
+    // The second trigger finds the workflow of the first still running.
+    for skipped in [0, 1] {
+        let trigger = api::PatchScheduleRequest {
+            namespace: "orders".into(),
+            schedule_id: "a".into(),
+            patch: Some(SchedulePatch {
+                trigger_immediately: Some(Default::default()),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        client.patch_schedule(trigger).await.unwrap();
+        let describe = api::DescribeScheduleRequest {
+            namespace: "orders".into(),
+            schedule_id: "a".into(),
+        };
+        let described = client.describe_schedule(describe).await.unwrap();
+        let info = described.into_inner().info.unwrap();
+        assert_eq!((info.action_count, info.overlap_skipped), (1, skipped));
+    }
+    assert_eq!(west.metric("schedule_action_success"), 1.0);
+    assert_eq!(west.metric("meridian_schedule_overlaps_skipped_total"), 1.0);
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn times_that_an_outage_has_missed_are_counted() {
+    simulate();
+    let store = schema_store::memory::MemoryStore::new().store();
+    let west = crate::cluster::start_on("west", store.clone()).await;
+    register(&west, "orders", &[]).await;
+    let mut request = create("a");
+    let schedule = request.schedule.as_mut().unwrap();
+    schedule.spec = Some(ScheduleSpec {
+        cron_string: vec!["* * * * *".into()],
+        ..Default::default()
+    });
+    schedule.policies.get_or_insert_default().catchup_window =
+        Duration::from_secs(10).try_into().ok();
+    west.workflows().create_schedule(request).await.unwrap();
+    stop([west]).await;
+    tokio::time::sleep(Duration::from_secs(200)).await;
+    let west = crate::cluster::start_on("west", store).await;
+    west.wait_until_more("schedule_missed_catchup_window", 1.0)
+        .await;
+    stop([west]).await;
+}

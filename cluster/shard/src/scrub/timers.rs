@@ -125,7 +125,7 @@ pub(super) async fn repair(
         // A timer that was due may be in a spill queue, which is too long to search.
         let is_own = |key: &SpillKey| key.namespace_id == run.namespace_id;
         if shard.0.queues.state.lock().spill.may_have(is_own) {
-            timers.retain(|timer| now < timer.armed_at);
+            timers.retain(|timer| !timer.may_have_been_due(now));
         }
         if !timers.is_empty() && !dead.contains(&run) {
             regenerate(shard, &run, &timers).await?;
@@ -160,6 +160,12 @@ async fn regenerate(
 }
 
 impl ExpectedTimer {
+    /// A standby moves a Nexus call's time to that of the active cluster's next attempt, and keeps
+    /// the task of the first attempt.
+    fn may_have_been_due(&self, now: Timestamp) -> bool {
+        self.armed_at <= now || matches!(self.kind, TaskKind::NexusCall { .. })
+    }
+
     fn is_served_by(&self, stored: &Task) -> bool {
         let scheduled_to_close = |kind: &TaskKind| match kind {
             // It is armed once for all attempts.

@@ -8,7 +8,7 @@ use proto_messages::{Wire, temporal::api::common::v1::Memo};
 use schema_store::{StoreError, visibility::VisibilityRecord};
 
 use super::dead_letters;
-use crate::{error::ShardError, queue::visibility::expected_row, shard::Shard, txn::Txn};
+use crate::{error::ShardError, queue::visibility_row::expected_row, shard::Shard, txn::Txn};
 
 /// How long a page waits for pending visibility tasks. After that, its rows are not checked.
 const PENDING_TASKS_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -255,6 +255,7 @@ impl RollbackGuard {
                 Stamp {
                     now,
                     notification_version: version,
+                    bounds: crate::rules::Bounds::DEFAULT,
                 },
             )?;
             if namespace == before && !is_sent && id.as_str() != SYSTEM_NAMESPACE_ID {

@@ -36,6 +36,7 @@ fn at(millis: i64) -> Stamp {
     Stamp {
         now: Timestamp::from_millis(millis),
         notification_version: 0,
+        bounds: crate::rules::Bounds::DEFAULT,
     }
 }
 

@@ -7,6 +7,7 @@ use crate::rules::{Expected, Transition, Update as Wanted, filled, samples, upda
 const STAMP: Stamp = Stamp {
     now: proto_ids::Timestamp::from_millis(9_000),
     notification_version: 7,
+    bounds: crate::rules::Bounds::DEFAULT,
 };
 
 fn task(namespace: &Namespace, operation: NamespaceOperation) -> NamespaceTaskAttributes {

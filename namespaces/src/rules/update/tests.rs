@@ -13,6 +13,7 @@ use crate::{
 const STAMP: Stamp = Stamp {
     now: Timestamp::from_millis(5_000),
     notification_version: 42,
+    bounds: crate::rules::Bounds::DEFAULT,
 };
 
 fn apply(before: &Namespace, wanted: Update) -> Change {

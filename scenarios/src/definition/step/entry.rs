@@ -30,9 +30,37 @@ impl Step {
     }
 }
 
+#[derive(Deserialize)]
+struct Fields {
+    #[serde(rename = "do")]
+    kind: Kind,
+    #[serde(flatten)]
+    rest: toml::Table,
+}
+
+/// The name of an action. It is checked by itself, so that an error points at its line.
+struct Kind(String);
+
+impl<'de> Deserialize<'de> for Kind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let alone = toml::Table::from_iter([("do".to_owned(), name.clone().into())]);
+        match Action::deserialize(toml::Value::Table(alone)) {
+            Err(error) if error.message().starts_with("unknown variant") => {
+                Err(D::Error::custom(error))
+            }
+            _ => Ok(Self(name)),
+        }
+    }
+}
+
 impl<'de> Deserialize<'de> for Step {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut table = toml::Table::deserialize(deserializer)?;
+        let Fields {
+            kind,
+            rest: mut table,
+        } = Fields::deserialize(deserializer)?;
+        table.insert("do".to_owned(), kind.0.into());
         let say = match table.remove("say") {
             Some(toml::Value::String(text)) => Some(text),
             Some(_) => return Err(D::Error::custom("`say` must be a string")),
@@ -40,5 +68,17 @@ impl<'de> Deserialize<'de> for Step {
         };
         let action = Action::deserialize(toml::Value::Table(table)).map_err(D::Error::custom)?;
         Ok(Self { say, action })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::definition::Drill;
+
+    #[test]
+    fn an_unknown_action_is_reported_at_its_own_line() {
+        let text = "name = 'a'\n[[steps]]\nsay = 'wait'\ndo = 'rnu'\n";
+        let error = Drill::parse(text).unwrap_err().to_string();
+        assert!(error.contains("line 4") && error.contains("rnu"), "{error}");
     }
 }

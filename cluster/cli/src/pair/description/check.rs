@@ -37,12 +37,19 @@ impl Description {
             !self.helm || (self.balancer.is_none() && self.temporal.is_none()),
             "a pair for Helm cannot have a balancer or [temporal]"
         );
-        self.balancer.iter().try_for_each(|host| check_host(host))?;
-        self.gateway.iter().try_for_each(|host| check_host(host))?;
-        self.witness.iter().try_for_each(|host| check_host(host))?;
-        self.etcd
+        let hosts = [
+            ("balancer", &self.balancer),
+            ("gateway", &self.gateway),
+            ("witness", &self.witness),
+        ];
+        for (key, host) in hosts {
+            (host.iter().try_for_each(|host| check_host(host))).context(key)?;
+        }
+        (self
+            .etcd
             .iter()
-            .try_for_each(|member| check_address(member))?;
+            .try_for_each(|member| check_address(member)))
+        .context("etcd")?;
         if let [first, second] = &self.sites[..] {
             check_apart(first, second)?;
         }

@@ -2,7 +2,7 @@
 
 use prost::Message;
 use proto_messages::{
-    nexus::{self, NAME_MAX, SYSTEM_ENDPOINT},
+    nexus::{self, SYSTEM_ENDPOINT},
     temporal::api::{
         command::v1::ScheduleNexusOperationCommandAttributes,
         enums::v1::WorkflowTaskFailedCause as Cause,
@@ -33,11 +33,13 @@ pub(super) fn check<'a>(
     } else if !limits.nexus_endpoints.contains_key(&a.endpoint) {
         return bad(format!("endpoint {:?} not found", a.endpoint));
     }
-    for (what, name) in [("Service", &a.service), ("Operation", &a.operation)] {
-        if name.len() > NAME_MAX {
-            return bad(format!(
-                "{COMMAND}.{what} exceeds length limit of {NAME_MAX}"
-            ));
+    let names = [
+        ("Service", &a.service, limits.nexus.service_name),
+        ("Operation", &a.operation, limits.nexus.operation_name),
+    ];
+    for (what, name, limit) in names {
+        if name.len() > limit {
+            return bad(format!("{COMMAND}.{what} exceeds length limit of {limit}"));
         }
     }
     let timeouts = [
@@ -58,7 +60,7 @@ pub(super) fn check<'a>(
             "{COMMAND}.NexusHeader contains a disallowed header key: {name:?}"
         ));
     }
-    if !nexus::headers_fit(&a.nexus_header) {
+    if !nexus::headers_fit(&a.nexus_header, &limits.nexus) {
         return bad(format!("{COMMAND}.NexusHeader exceeds size limit"));
     }
     let most = limits.pending_nexus_operations_limit;
@@ -89,7 +91,12 @@ pub(super) fn write(
     let request_id = nexus::request_id(cx.decision.uuid(), limits.callback_key_id.as_deref());
     let scheduled = NexusOperationScheduledEventAttributes {
         workflow_task_completed_event_id: cx.completed,
-        ..nexus::scheduled_event(a, endpoint_id.unwrap_or_default(), request_id)
+        ..nexus::scheduled_event(
+            a,
+            endpoint_id.unwrap_or_default(),
+            request_id,
+            &limits.nexus,
+        )
     };
     cx.write(Attributes::NexusOperationScheduledEventAttributes(
         scheduled,

@@ -6,7 +6,7 @@ use cluster_calendar::{Spec, fill_defaults};
 use proto_ids::Timestamp;
 use proto_messages::{
     attributes::{OF_SCHEDULES, SearchAttributeValue, TypedSearchAttributes},
-    meridian::record::v1::Schedule,
+    meridian::record::v1::{RunningCheck, Schedule},
     schedule,
     temporal::api::{
         common::v1::{Memo, Payload},
@@ -61,6 +61,12 @@ impl MutableState {
             search_attributes,
             conflict_token: schedule.conflict_token.to_be_bytes().to_vec().into(),
         })
+    }
+
+    /// Whether the schedule has decided on an action whose start it has not recorded yet.
+    pub fn has_action_in_flight(&self) -> bool {
+        let schedule = self.schedule.as_deref().filter(|_| self.is_running());
+        schedule.is_some_and(|s| !s.starting.is_empty() || s.check() == RunningCheck::Look)
     }
 
     /// The memo for lists. That of a schedule tells what lists of schedules show.

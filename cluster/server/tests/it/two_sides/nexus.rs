@@ -443,3 +443,19 @@ async fn a_completion_that_overtakes_replication_is_told_to_come_again() {
     }
     stop([west, east]).await;
 }
+
+#[tokio::test]
+async fn the_scrub_of_a_standby_repairs_no_call_that_waits_for_its_next_attempt() {
+    simulate();
+    let (west, east) = with_bank(&[]).await;
+    west.begin(starting("a")).await;
+    west.work("a", scheduling("bank")).await;
+    // No handler polls, so each attempt times out.
+    for _ in 0..3 {
+        tokio::time::sleep(std::time::Duration::from_secs(200)).await;
+        crate::failovers::expect(&west, 0, "verify --full").await;
+    }
+    assert!(0.0 < east.metric("meridian_scrub_runs_total"));
+    assert_eq!(east.metric("meridian_scrub_repairs_total"), 0.0);
+    stop([west, east]).await;
+}
