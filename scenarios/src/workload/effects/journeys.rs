@@ -231,19 +231,18 @@ async fn follow(app: &Application, id: &str, run_id: &str) -> Result<(), Status>
     }
 }
 
-/// Terminates the workflows that wait for ever: rescued ones, and those of a failed journey.
+/// Terminates the workflows that wait for ever: rescued ones, and those of a failed journey. Waits
+/// for the others, which need the worker.
 pub(super) async fn end_open_workflows(app: &Application) {
     let calls = app.oracle.calls().into_iter();
     let mut ids = BTreeSet::from_iter(calls.map(|call| call.workflow_id));
-    ids.retain(|id| {
-        id.starts_with(EFFECTS_PREFIX)
-            && matches!(
-                Journey::of(id),
-                Some(Journey::Wallet | Journey::Rescue | Journey::Approval)
-            )
-    });
-    let ended = Vec::from_iter(ids.into_iter().map(|id| end_workflow(app, id)));
-    futures::future::join_all(ended).await;
+    ids.retain(|id| id.starts_with(EFFECTS_PREFIX));
+    let end = async |id: String| match Journey::of(&id) {
+        Some(Journey::Wallet | Journey::Rescue | Journey::Approval) => end_workflow(app, id).await,
+        // Ignore the result: the checkers report a workflow that stays open.
+        _ => drop(timeout(WORKER_WITHIN, app.client.closing_event(&id, "", Whose::Any)).await),
+    };
+    futures::future::join_all(Vec::from_iter(ids.into_iter().map(end))).await;
 }
 
 async fn end_workflow(app: &Application, id: String) {
