@@ -239,6 +239,11 @@ async fn a_deletion_is_sent_again_if_a_retried_request_has_followed_it() {
         world.west.ask(&run, Terminate::default()).await;
         let shard = world.west.shard("wf").await;
         let announcement = shard.announce_deletion(&run).await.unwrap().unwrap();
+        let tombstone = shard.deleted_under(&run.run_id).await.unwrap();
+        assert!(
+            tombstone.is_some(),
+            "a crash must not hide the announcement"
+        );
         if is_retried {
             let requested = shard.update(&run, |run, ctx| {
                 let transition = Transition {

@@ -152,8 +152,8 @@ async fn a_deletion_that_runs_after_a_failover_changes_the_shards_instance_id() 
     assert_eq!(gone.code(), Code::NotFound);
 }
 
-#[tokio::test]
-async fn a_takeover_carries_out_a_deletion_that_another_cluster_acknowledged() {
+/// A standby that has received the request to delete a closed run.
+async fn with_requested_deletion(has_announced: bool) -> World {
     let world = World::new().await;
     let run = world.start("deleted").await;
     let task = world.poll().await;
@@ -161,8 +161,12 @@ async fn a_takeover_carries_out_a_deletion_that_another_cluster_acknowledged() {
     let key = RunKey::new(NS, "deleted", run.as_str());
     let (namespace_id, workflow_id) = (&key.namespace_id, &key.workflow_id);
     let shard = world.shards.for_workflow(namespace_id, workflow_id).await;
+    let shard = shard.unwrap();
 
     world.fail_over("there", 2);
+    if has_announced {
+        shard.announce_deletion(&key).await.unwrap();
+    }
     let receive = async |txn: &mut Txn| {
         let run = txn.run(&key.run_id).await?.unwrap();
         let delta = run.sync_non_history(NonHistoryState {
@@ -181,16 +185,28 @@ async fn a_takeover_carries_out_a_deletion_that_another_cluster_acknowledged() {
         };
         txn.put(&key.run_id, transition)
     };
-    let received = shard
-        .unwrap()
-        .replicate(namespace_id, workflow_id, receive)
-        .await;
+    let received = shard.replicate(namespace_id, workflow_id, receive).await;
     received.unwrap();
+    world
+}
+
+#[tokio::test]
+async fn a_takeover_carries_out_a_deletion_that_another_cluster_acknowledged() {
+    let world = with_requested_deletion(false).await;
     // Time passes: what must not happen has no condition to wait for.
     tokio::time::sleep(2 * SHORT).await;
     world.describe("deleted").await.expect("a standby waits");
 
     world.fail_over("here", 11);
+    wait_for_deletion(&world).await;
+}
+
+#[tokio::test]
+async fn a_standby_finishes_a_deletion_that_it_has_announced() {
+    wait_for_deletion(&with_requested_deletion(true).await).await;
+}
+
+async fn wait_for_deletion(world: &World) {
     let deleted = async {
         while world.describe("deleted").await.is_ok() {
             tokio::time::sleep(Duration::from_millis(5)).await;

@@ -5,9 +5,11 @@ use std::time::Duration;
 use cluster_rpc::status;
 use proto_messages::temporal::api::{
     common::v1::{Memo, Payload, WorkflowType},
+    enums::v1::ScheduleOverlapPolicy as Overlap,
     errordetails::v1::WorkflowExecutionAlreadyStartedFailure,
     schedule::v1::{
-        Schedule, ScheduleAction, SchedulePatch, ScheduleSpec, schedule_action::Action,
+        Schedule, ScheduleAction, SchedulePatch, ScheduleSpec, TriggerImmediatelyRequest,
+        schedule_action::Action,
     },
     taskqueue::v1::TaskQueue,
     workflow::v1::NewWorkflowExecutionInfo,
@@ -214,17 +216,33 @@ async fn schedules_start_no_faster_than_their_namespace_may() {
 #[tokio::test]
 async fn a_description_shows_an_acknowledged_trigger_and_the_metrics_count_it() {
     simulate();
-    let west = start("west", |_| {}).await;
+    let folder = tempfile::tempdir().unwrap();
+    // The third start waits half a second for its turn.
+    let rate = [("worker.schedulerNamespaceStartWorkflowRPS", "2")];
+    let west = start("west", |config| {
+        config.dynamic = settings(folder.path(), &rate)
+    })
+    .await;
     register(&west, "orders", &[]).await;
     let mut client = west.workflows();
     client.create_schedule(create("a")).await.unwrap();
-    // The second trigger finds the workflow of the first still running.
-    for skipped in [0, 1] {
+    for (policy, actions, skipped) in [
+        (Overlap::Skip, 1, 0),
+        (Overlap::Skip, 1, 1),
+        (Overlap::AllowAll, 2, 1),
+        (Overlap::AllowAll, 3, 1),
+    ] {
         let trigger = api::PatchScheduleRequest {
             namespace: "orders".into(),
             schedule_id: "a".into(),
             patch: Some(SchedulePatch {
-                trigger_immediately: Some(Default::default()),
+                trigger_immediately: Some(TriggerImmediatelyRequest {
+                    overlap_policy: policy.into(),
+                    scheduled_time: Some(prost_types::Timestamp {
+                        seconds: 1_800_000_000 + actions,
+                        nanos: 0,
+                    }),
+                }),
                 ..Default::default()
             }),
             ..Default::default()
@@ -236,9 +254,12 @@ async fn a_description_shows_an_acknowledged_trigger_and_the_metrics_count_it() 
         };
         let described = client.describe_schedule(describe).await.unwrap();
         let info = described.into_inner().info.unwrap();
-        assert_eq!((info.action_count, info.overlap_skipped), (1, skipped));
+        assert_eq!(
+            (info.action_count, info.overlap_skipped),
+            (actions, skipped)
+        );
     }
-    assert_eq!(west.metric("schedule_action_success"), 1.0);
+    assert_eq!(west.metric("schedule_action_success"), 3.0);
     assert_eq!(west.metric("meridian_schedule_overlaps_skipped_total"), 1.0);
     stop([west]).await;
 }

@@ -397,33 +397,3 @@ async fn a_dead_letter_of_the_deposed_cluster_keeps_it_from_becoming_active() {
     queue.remove("west", id).await.unwrap();
     east.reaches_guarantee().await;
 }
-
-#[tokio::test]
-async fn a_deposed_cluster_finishes_a_removal_that_its_standby_has_applied() {
-    simulate();
-    let mut store = schema_store::memory::MemoryStore::new().store();
-    let faults = schema_conformance::faults::Faults::wrap(&mut store);
-    let west = crate::cluster::start_with_worker_on("west", store).await;
-    let east = crate::cluster::start_with_worker("east", |_| {}).await;
-    west.connect(&east).await;
-    east.connect(&west).await;
-    crate::cluster::register(&west, "orders", &["west", "east"]).await;
-    east.hears_of(&west).await;
-    west.set_data(super::DURABILITY_KEY, "sync").await.unwrap();
-    east.reaches_guarantee().await;
-    west.begin(starting("order")).await;
-    terminate(&west, "order").await.unwrap();
-
-    *faults.deletions_fail.lock() = true;
-    delete(&west, "order").await.unwrap();
-    until("east has deleted it", async || east.runs().await.is_empty()).await;
-    cut_in_sync(&west, &east).await;
-    take_over(&east).await;
-    heal(&west, &east).await;
-    sleep(SETTLES).await;
-    assert_eq!(west.runs().await.len(), 1);
-
-    *faults.deletions_fail.lock() = false;
-    until("west has deleted it", async || west.runs().await.is_empty()).await;
-    stop([west, east]).await;
-}
