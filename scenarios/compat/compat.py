@@ -39,6 +39,7 @@ async def record(address: str, only: str, is_temporal: bool) -> dict:
     from scenarios.compat.cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from scenarios.compat.cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
     from scenarios.compat.cases import field_reports, newer_api, releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
+    from scenarios.compat.cases import constrained, freshness  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()
@@ -50,7 +51,7 @@ async def record(address: str, only: str, is_temporal: bool) -> dict:
 
     async def play(name: str):
         async with at_once:
-            return await steps.run(client, namespace, name)
+            return await steps.run(client, namespace, name, is_temporal)
 
     together = [name for name in names if name not in steps.ALONE]
     # These wait more than half a minute for a version or a task queue to drain, so they start first.
@@ -61,8 +62,10 @@ async def record(address: str, only: str, is_temporal: bool) -> dict:
 
 def served(name: str, port: int, only: str) -> Path:
     """Starts a server, records the cases, stops it."""
+    from scenarios.compat.cases.constrained import CONSTRAINED_SETTINGS
+
     print(f"{name} on port {port}", flush=True)
-    with listening(servers.command(name, SETTINGS, port), CACHE / f"{name}.log", port):
+    with listening(servers.command(name, SETTINGS, port, CONSTRAINED_SETTINGS), CACHE / f"{name}.log", port):
         return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only, is_temporal=name == "temporal")
 
 
@@ -88,6 +91,7 @@ def main() -> None:
     one = modes.add_parser("record", help="play the cases against a running server")
     one.add_argument("address")
     one.add_argument("file", type=Path)
+    one.add_argument("--temporal", action="store_true", help="the server is Temporal Server")
     two = modes.add_parser("compare", help="compare two recordings")
     two.add_argument("temporal", type=Path)
     two.add_argument("meridian", type=Path)
@@ -99,7 +103,7 @@ def main() -> None:
         sys.exit(str(error))
 
     if arguments.command == "record":
-        write(arguments.file, arguments.address, arguments.only)
+        write(arguments.file, arguments.address, arguments.only, arguments.temporal)
         return
     if arguments.command == "compare":
         files = [arguments.temporal, arguments.meridian]

@@ -86,18 +86,22 @@ def meridian() -> str:
     return binary
 
 
-def command(server: str, settings: dict, port: int) -> list[str]:
-    """How one cluster of "temporal" or "meridian" is started, which keeps nothing."""
+def command(server: str, settings: dict, port: int, constrained: dict[str, list[dict]] | None = None) -> list[str]:
+    """How one cluster of "temporal" or "meridian" is started, which keeps nothing.
+
+    `constrained` has further settings in the format of dynamic configuration, whose values have constraints.
+    """
     if server == "temporal":
         settings = {"system.forceSearchAttributesCacheRefreshOnRead": True, "frontend.namespaceRPS.visibility": 1000} | settings
         # A deletion waits until this queue has noted that the run's end was told: half a minute by default.
         settings = {"history.transferProcessorUpdateAckInterval": "1s"} | settings
         # The cases poll deployments more than 50 times a second, and use a Nexus endpoint as soon as it exists.
         settings = {"frontend.globalNamespaceWorkerDeploymentReadRPS": 1000, "system.forceNexusEndpointRefreshOnRead": True} | settings
-        return [temporal_server(), "-port", str(port), *(f"-set={key}={json.dumps(value)}" for key, value in settings.items())]
     file = CACHE / f"settings-{port}.yaml"
     CACHE.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()}))
+    file.write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()} | (constrained or {})))
+    if server == "temporal":
+        return [temporal_server(), "-port", str(port), "-settings", str(file)]
     return [meridian(), "up", "--clusters", "1", "--ephemeral", "--settings", str(file), "--port-base", str(port)]
 
 

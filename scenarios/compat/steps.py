@@ -98,8 +98,10 @@ def application_failure(message: str, kind: str = "Planned", **more) -> dict:
 class Steps:
     """One case on one server: its calls, and the record of them."""
 
-    def __init__(self, client: Client, namespace: str, name: str) -> None:
+    def __init__(self, client: Client, namespace: str, name: str, is_temporal: bool = False) -> None:
         self.client, self.namespace, self.name = client, namespace, name
+        # Lets a case wait on Temporal Server for a state that Meridian must return immediately.
+        self.is_temporal = is_temporal
         self.address = client.service_client.config.target_host
         self.record: list[dict] = []
         self.runs: dict[str, str] = {}
@@ -302,9 +304,9 @@ class Steps:
         return "<now>" if at > self.began else found[0]
 
 
-async def run(client: Client, namespace: str, name: str) -> list[dict]:
+async def run(client: Client, namespace: str, name: str, is_temporal: bool) -> list[dict]:
     """Plays a case; what stops it is part of its record."""
-    steps = Steps(client, namespace, name)
+    steps = Steps(client, namespace, name, is_temporal)
     try:
         async with asyncio.timeout(180):
             await CASES[name](steps)

@@ -1,18 +1,17 @@
 // Temporal Server as its authors publish it: what Meridian is compared with (scenarios/compat) and replicates with
 // (scenarios/interop). Without -config it keeps everything in memory, and is the default of the published module except
-// for what is given with -set. With -config it is what that file says.
+// for what is in the file of -settings. With -config it is what that file says.
 //
 // `describe`, `work` and `replay`, each with an address and a namespace, are clients instead; see describe.go and journey.go.
 package main
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
 	"log"
 	"net"
 	"os"
-	"strings"
+	"time"
 
 	"go.temporal.io/server/common/cluster"
 	"go.temporal.io/server/common/config"
@@ -23,27 +22,6 @@ import (
 )
 
 const host = "127.0.0.1"
-
-// settings are dynamic configuration: each one is -set KEY=JSON.
-type settings struct{ values dynamicconfig.StaticClient }
-
-func (s settings) String() string { return "" }
-
-func (s settings) Set(text string) error {
-	key, value, found := strings.Cut(text, "=")
-	if !found {
-		return fmt.Errorf("%q is not KEY=JSON", text)
-	}
-	var parsed any
-	if err := json.Unmarshal([]byte(value), &parsed); err != nil {
-		return err
-	}
-	if number, ok := parsed.(float64); ok && number == float64(int(number)) {
-		parsed = int(number)
-	}
-	s.values[dynamicconfig.MakeKey(key)] = parsed
-	return nil
-}
 
 func freePort() int {
 	listener, err := net.Listen("tcp", host+":0")
@@ -63,8 +41,7 @@ func main() {
 	file := flag.String("config", "", "a configuration file; the other flags then count for nothing")
 	port := flag.Int("port", 7233, "gRPC port of the frontend; its HTTP API is on the next one")
 	level := flag.String("log", "error", "log level")
-	set := settings{dynamicconfig.StaticClient{}}
-	flag.Var(set, "set", "dynamic configuration, KEY=JSON; may be repeated")
+	settings := flag.String("settings", "", "a file of dynamic configuration")
 	flag.Parse()
 
 	options := []temporal.ServerOption{
@@ -74,10 +51,13 @@ func main() {
 	if *file != "" {
 		options = append(options, temporal.WithServerConfigFilePath(*file))
 	} else {
+		configuration := inMemory(*port)
+		if *settings != "" {
+			configuration.DynamicConfigClient = &dynamicconfig.FileBasedClientConfig{Filepath: *settings, PollInterval: time.Minute}
+		}
 		options = append(options,
-			temporal.WithConfig(inMemory(*port)),
+			temporal.WithConfig(configuration),
 			temporal.WithLogger(tlog.NewZapLogger(tlog.BuildZapLogger(tlog.Config{Level: *level}))),
-			temporal.WithDynamicConfigClient(set.values),
 		)
 	}
 	server, err := temporal.NewServer(options...)
