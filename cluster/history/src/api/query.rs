@@ -302,7 +302,16 @@ async fn send(
 ) -> Result<matching::QueryWorkflowResponse, Status> {
     let mut request = tonic::Request::new(call);
     request.set_timeout(until.saturating_duration_since(Instant::now()));
-    engine.deps.matching.query_workflow(request).await
+    let answer = engine.deps.matching.query_workflow(request).await;
+    answer.map_err(recognize_timeout)
+}
+
+/// tonic reports the timeout of a remote call as CANCELLED. It races with the caller's own timer.
+fn recognize_timeout(status: Status) -> Status {
+    match status.code() {
+        Code::Cancelled => timed_out(),
+        _ => status,
+    }
 }
 
 /// The worker of the sticky queue has gone; the next task would only wait there.
@@ -351,4 +360,16 @@ fn rejected(status: WorkflowExecutionStatus) -> public::QueryWorkflowResponse {
 
 fn timed_out() -> Status {
     Status::deadline_exceeded("query timed out before a worker could process it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remote_timeout_shows_that_the_sticky_worker_has_gone() {
+        let expired = Status::from_error(Box::new(tonic::TimeoutExpired(())));
+        let received = status::unavailable_if_disconnected(expired, "matching host");
+        assert!(is_worker_gone(&recognize_timeout(received)));
+    }
 }

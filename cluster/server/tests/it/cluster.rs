@@ -137,6 +137,17 @@ pub async fn start_without_matching(name: &'static str) -> Cluster {
     serve(name, MemoryStore::new().store(), configuration(name), roles).await
 }
 
+/// A history host, and a matching host that it calls over the network.
+pub async fn start_with_remote_matching(name: &'static str) -> [Cluster; 2] {
+    let mut config = configuration(name);
+    config.membership.alone = false;
+    let roles = [Role::Frontend, Role::History];
+    let history = serve(name, MemoryStore::new().store(), config, roles).await;
+    let matching = history.another_matching_host(|config| config.membership.alone = false);
+    let matching = matching.await;
+    [history, matching]
+}
+
 /// Stops the cluster and starts it on the same store with the worker role, at a new address.
 pub async fn restart_with_worker(
     cluster: Cluster,

@@ -40,6 +40,7 @@ mod schedule_input;
 mod schedules;
 mod shutdown;
 mod standby_queries;
+mod sticky_queries;
 mod switches;
 mod temporal_metrics;
 mod temporal_settings;
