@@ -122,11 +122,21 @@ need_python() { pip_install -r scenarios/python/requirements.txt; }
 
 need_deploy_packages() { pip_install -r scenarios/deploy/requirements.txt; }
 
+# The TypeScript SDK and tsc. The SDK needs Node.js 20, and Debian 12 has 18.
+need_node_packages() {
+  if ! { command -v npm && node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; } >/dev/null; then
+    conda_install nodejs 22.22.3 node
+    conda_install nodejs 22.22.3 npm
+  fi
+  python3 -c 'from scenarios.trial import workers; workers.install_node_packages()'
+}
+
 need_style_tools() {
   pip_install -r scenarios/console/requirements.txt -r scenarios/deploy/requirements.txt \
     -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1
   conda_install shellcheck 0.11.0 shellcheck
   conda_install actionlint 1.7.12 actionlint
+  need_node_packages
 }
 
 need_cargo_deny() { conda_install cargo-deny 0.19.0 cargo-deny; }
@@ -197,6 +207,7 @@ need_webui_server() { go -C scenarios/webui build -buildvcs=false -o "$WORK/webu
 
 need_trial_workers() {
   { command -v mvn && command -v javac; } >/dev/null || apt_install maven default-jdk-headless
+  need_node_packages
   python3 -c 'import pathlib, sys
 from scenarios.trial import workers
 for build in workers.BUILDERS.values(): build(pathlib.Path(sys.argv[1]))' "$WORK"

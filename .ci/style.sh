@@ -29,6 +29,12 @@ check_gofmt() {
   return 1
 }
 
+check_tsc() {
+  [ -z "$(linted_files '*.ts')" ] || "$PYTHON" -c 'import pathlib, tempfile
+from scenarios.trial import workers
+with tempfile.TemporaryDirectory() as folder: workers.compile_typescript(pathlib.Path(folder))'
+}
+
 check() {
   echo "-- $1"
   "check_$1"
@@ -38,7 +44,7 @@ need_style_tools
 # mypy takes about as long as the other checks together.
 for_each_line check <<<mypy &
 status=0
-printf '%s\n' ruff gofmt links shellcheck actionlint rustfmt | for_each_line check || status=1
+printf '%s\n' ruff gofmt tsc links shellcheck actionlint rustfmt | for_each_line check || status=1
 wait $! || status=1
 [ "$status" -eq 0 ] || exit 1
 echo "style passed in $SECONDS s"

@@ -1,6 +1,6 @@
 """Checks that clients with their SDK's default retries get no error in switchovers and failovers.
 
-Tests the binary in MERIDIAN_BIN. Needs PostgreSQL, Go, Maven, a JDK and the packages of
+Tests the binary in MERIDIAN_BIN. Needs PostgreSQL, Go, Maven, a JDK, Node.js and the packages of
 scenarios/python/requirements.txt. See docs/internals/application-trial.md.
 """
 
@@ -37,6 +37,8 @@ FAULTS: dict[str, type[Automatic]] = {"kill": Killed, "freeze": Frozen, "partiti
 # Few shards keep restarts and switchovers cheap.
 SHARDS = 4
 WORKER_CACHE_SIZE = 100
+# These workers have the operation `renew`. Each namespace has its own worker, and Go needs the least CPU.
+WORKER_SDKS = ["go", "typescript"]
 # A balancer reacts to a switchover only after its next checks.
 REACTION_SECONDS = 1
 # The load continues until after the active cluster has stopped waiting for its standby.
@@ -155,8 +157,7 @@ async def create_namespaces(deployment: Deployment, arguments: argparse.Namespac
 
 
 async def run_rounds(arguments: argparse.Namespace, binary: Path, folder: Path) -> Rounds:
-    # The Go worker needs the least CPU, and each namespace has its own.
-    worker = BUILDERS["go"](folder)
+    worker = BUILDERS[arguments.worker](folder)
     programs = {sdk: CLIENT_BUILDERS[sdk](folder) for sdk in arguments.sdk}
     # SIGTERM stops the servers as Ctrl-C does.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
@@ -208,6 +209,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--fault", choices=FAULTS, nargs="+", default=list(FAULTS), help="the causes of the failovers, in turn (default: all)")
     parser.add_argument("--namespaces", type=int, metavar="N", help="the number of namespaces (default: 10, or 1 with HAProxy)")
     parser.add_argument("--sdk", choices=CLIENT_BUILDERS, nargs="+", default=list(CLIENT_BUILDERS), help="the clients' SDKs (default: all)")
+    parser.add_argument("--worker", choices=WORKER_SDKS, default="go", help="the workers' SDK (default: go)")
     parser.add_argument("--port", type=int, default=23000, help=f"the first of {PORT_COUNT} ports; a multiple of 100 (default: 23000)")
     parser.add_argument("--keep", action="store_true", help="keep the logs and the record of calls if the trial passes")
     arguments = parser.parse_args()
@@ -229,7 +231,7 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> int:
     arguments = parse_arguments()
     binary = Path(os.environ.get("MERIDIAN_BIN", ROOT / "target/debug/meridian")).resolve()
-    programs = [program for sdk in ["go", *arguments.sdk] for program in PROGRAMS[sdk]]
+    programs = [program for sdk in [arguments.worker, *arguments.sdk] for program in PROGRAMS[sdk]]
     if arguments.via == "haproxy":
         programs.append("haproxy")
     if arguments.failovers:
