@@ -27,7 +27,16 @@ async def call_rpc(client: Client, rpc: str, fields: bytes) -> object:
     service = client.operator_service if is_operator else client.workflow_service
     method = getattr(service, re.sub(r"(?<=.)([A-Z])", r"_\1", rpc).lower())
     is_long_poll = rpc.startswith("Poll") or rpc in ("GetWorkflowExecutionHistory", "ExecuteMultiOperation")
-    return json_format.MessageToDict(await method(request, timeout=timedelta(seconds=70 if is_long_poll else 10)))
+    timeout = timedelta(seconds=70 if is_long_poll else 10)
+    try:
+        response = await method(request, timeout=timeout)
+    except RPCError as error:
+        # The SDK's HTTP/2 client drops a request that it has not sent when the server asks it to
+        # reconnect. The SDK sends its own calls again, but not raw ones.
+        if error.message != "operation was canceled":
+            raise
+        response = await method(request, timeout=timeout)
+    return json_format.MessageToDict(response)
 
 
 async def call(client: Client, task_queue: str, method: str, workflow_id: str, argument: str) -> object:
