@@ -91,6 +91,14 @@ impl Registry {
         self.until(namespace, is_alone).await;
     }
 
+    /// Returns once the namespace has another failover version, and waits for no standby.
+    pub(crate) async fn until_taken_over(&self, namespace: &Namespace) {
+        let is_taken_over = |now: &Namespace| {
+            now.failover_version != namespace.failover_version && now.confirming_standby().is_none()
+        };
+        self.until(namespace, is_taken_over).await;
+    }
+
     /// Returns once the namespace has another failover version.
     pub async fn until_moved(&self, namespace: &Namespace) {
         let has_moved = |now: &Namespace| now.failover_version != namespace.failover_version;

@@ -124,6 +124,8 @@ impl Manager {
                 biased;
                 Some(is_kept) = merged => is_kept,
                 () = self.0.registry.until_alone(namespace) => true,
+                // No confirmation will come. A repeat of the call finds out what the takeover has kept.
+                () = self.0.registry.until_taken_over(namespace) => false,
             }
         };
         let limit = namespace.without_standby().confirmation();

@@ -397,3 +397,23 @@ async fn a_dead_letter_of_the_deposed_cluster_keeps_it_from_becoming_active() {
     queue.remove("west", id).await.unwrap();
     east.reaches_guarantee().await;
 }
+
+#[tokio::test]
+async fn a_takeover_ends_the_wait_of_a_change_that_the_standby_has_stored() {
+    simulate();
+    let (west, east) = synchronous().await;
+    cut_in_sync(&west, &east).await;
+    let began = tokio::time::Instant::now();
+    let created = async {
+        let result = crate::two_sides::endpoints::create(&east, "bank", "orders").await;
+        (result.map(drop), began.elapsed())
+    };
+    let taken_over = async {
+        sleep(Duration::from_millis(100)).await;
+        take_over(&east).await;
+    };
+    let ((result, took), ()) = tokio::join!(created, taken_over);
+    assert_unconfirmed(result, "west");
+    assert!(took < proto_ids::timeouts::CONFIRMATION_STALLS, "{took:?}");
+    stop([west, east]).await;
+}
