@@ -45,12 +45,14 @@ impl Txn {
                 // What has to go out at once cannot wait for a later write. (Other clusters can.)
                 && s.tasks.iter().all(|t| t.kind.category() != Category::Transfer)
         };
-        // A standby can confirm only what is stored.
-        let awaits_standby = || {
+        // A standby can confirm only what is stored. Even if this caller does not wait for it, every
+        // reader of the history does, so events are never written behind.
+        let needs_confirmation = || {
             self.namespace.confirming_standby().is_some()
-                && self.locked.shard.confirmation_gate().reveals == Reveals::Confirmed
+                && (self.locked.shard.confirmation_gate().reveals == Reveals::Confirmed
+                    || staged.iter().any(|s| !s.nodes.is_empty()))
         };
-        if staged.iter().all(in_memory) && !awaits_standby() {
+        if staged.iter().all(in_memory) && !needs_confirmation() {
             // It will be written without asking again, so it is asked now.
             let host = self.locked.shard.0.host.clone();
             let frozen = host.frozen.read();

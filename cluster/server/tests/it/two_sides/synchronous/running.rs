@@ -7,6 +7,7 @@ use proto_messages::temporal::api::{
     command::v1::{ScheduleActivityTaskCommandAttributes, command::Attributes},
     common::v1::{ActivityType, Payload, Payloads, RetryPolicy},
     enums::v1::{CommandType, EventType},
+    update::v1 as update,
     workflowservice::v1 as api,
 };
 use scenarios_sim::test_env::simulate;
@@ -271,6 +272,56 @@ async fn the_worker_has_an_unlimited_attempt_before_the_standby_has_its_start() 
     assert!(!has_start().await);
     until("the start has replicated", has_start).await;
     assert_eq!(poll(&west).await, None);
+    stop([west, east]).await;
+}
+
+/// The start of the activity gives the update's speculative workflow task its two events.
+#[tokio::test]
+async fn a_start_that_skips_the_standby_reveals_no_unconfirmed_event() {
+    simulate();
+    let (west, east) = synchronous().await;
+    west.begin(starting("order")).await;
+    let task = west.task("order").await;
+    cut(&west, &east).await;
+    let update = api::UpdateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: run("order", ""),
+        request: Some(update::Request {
+            meta: Some(update::Meta {
+                update_id: "first".into(),
+                ..Default::default()
+            }),
+            input: Some(update::Input {
+                name: "set".into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let worker = async {
+        let eager = complete_with(&west, &task, eager_payment(UNLIMITED)).await;
+        assert_eq!(eager.unwrap().len(), 1);
+        let revealed = west.events("order", "").await;
+        (revealed, east.events("order", "").await)
+    };
+    let updater = async {
+        sleep(Duration::from_millis(100)).await;
+        let mut client = west.workflows();
+        // No worker accepts it.
+        let _ = client
+            .update_workflow_execution(within(update, 4_000))
+            .await;
+    };
+    let link = async {
+        sleep(Duration::from_millis(200)).await;
+        heal(&west, &east).await;
+    };
+    let ((revealed, confirmed), (), _, ()) =
+        tokio::join!(worker, updater, west.task("order"), link);
+    let last = revealed.last().unwrap().event_type();
+    assert_eq!(last, EventType::WorkflowTaskStarted);
+    assert_eq!(revealed.len(), confirmed.len());
     stop([west, east]).await;
 }
 
