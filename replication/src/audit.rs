@@ -1,11 +1,10 @@
-//! Pulls the audit log of another cluster into this cluster's copy of it. It runs beside the loop that pulls that cluster's
-//! namespaces, on the same worker host.
+//! Pulls the audit log of another cluster into this cluster's copy of it.
 
 use std::time::Duration;
 
 use cluster_audit::{Copies, Mark};
-use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
-use cluster_runtime::Beat;
+use cluster_jobs::{Next, Run};
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, status::summary};
 use proto_ids::ClusterName;
 use proto_messages::meridian::audit::v1::GetAuditReplicationEntriesRequest;
 use proto_services::meridian::audit::v1::audit_service_client::AuditServiceClient;
@@ -18,27 +17,37 @@ const EVERY: Duration = Duration::from_secs(2);
 /// Pause after a refusal.
 const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 
-/// Never returns.
-pub(crate) async fn copy(remotes: &Remotes, copies: &Copies, cluster: &ClusterName, beat: Beat) {
-    let mut after = None;
-    loop {
-        beat.sleep(EVERY).await;
-        // After a failure the copy itself says how far it is.
-        match page(remotes, copies, cluster, after.take()).await {
-            Ok(through) => after = Some(through),
-            Err(refused) => match refused.code() {
-                // A Temporal Server keeps none.
-                Code::Unimplemented => tokio::time::sleep(REFUSED_PAUSE).await,
-                Code::InvalidArgument => {
-                    tracing::warn!(remote_cluster = %cluster, reason = refused.message(), "cannot copy the audit log of the remote cluster");
-                    tokio::time::sleep(REFUSED_PAUSE).await;
-                }
-                // The loop for namespaces says that the cluster cannot be reached, or refuses this one.
-                _ => {
-                    tracing::debug!(remote_cluster = %cluster, %refused, "its audit log is not copied now")
-                }
-            },
+/// The position in the audit log of one remote cluster.
+#[derive(Default)]
+pub(crate) struct AuditCopier {
+    /// Absent at first and after a failure. The position is then read from the copy.
+    after: Option<Mark>,
+}
+
+impl AuditCopier {
+    /// Copies one page.
+    pub(crate) async fn round(
+        &mut self,
+        remotes: &Remotes,
+        copies: &Copies,
+        cluster: &ClusterName,
+        run: &Run,
+    ) -> Next {
+        match page(remotes, copies, cluster, self.after.take()).await {
+            Ok(through) => self.after = Some(through),
+            // Temporal Server has no audit log.
+            Err(status) if status.code() == Code::Unimplemented => {
+                return Next::After(REFUSED_PAUSE);
+            }
+            Err(status) if status.code() == Code::InvalidArgument => {
+                tracing::warn!(remote_cluster = %cluster, reason = status.message(), "cannot copy the audit log of the remote cluster");
+                run.failed(status.message());
+                return Next::After(REFUSED_PAUSE);
+            }
+            // The puller of namespaces warns if the cluster is unreachable or rejects this one.
+            Err(status) => run.failed(summary(&status)),
         }
+        Next::After(EVERY)
     }
 }
 

@@ -1,15 +1,14 @@
-//! Namespaces follow their clusters. One loop per remote cluster, on the worker host that owns it in the
-//! ring, pulls that cluster's namespace queue and merges what it tells; the position is kept by the source.
-//! Beside it, that cluster's audit log is copied and its tally kept.
+//! Namespaces follow their clusters. One task for each remote cluster pulls that cluster's namespace
+//! queue and merges its messages. The source keeps the position.
 //! A message that cannot be merged becomes a dead letter. [`Refresher`] fetches one namespace at once, when
 //! history arrives for a namespace that is not known here or is known in an older version.
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_jobs::{Job, Jobs, Next, Run, changed};
-use cluster_runtime::{CancellationToken, TaskKind, Tasks, retry, task::Task};
+use cluster_jobs::{Next, Run, changed};
+use cluster_runtime::retry;
 use namespaces::{Changed, Manager, Outbox, Refusal};
-use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
+use proto_ids::{ClusterName, NamespaceId};
 use proto_messages::Wire;
 use proto_messages::temporal::api::enums::v1::{NamespaceState, ReplicationState};
 use proto_messages::temporal::server::api::enums::v1::NamespaceOperation;
@@ -27,7 +26,6 @@ use replication_peer::{
     remotes::{Remotes, request},
 };
 use schema_store::{StoreError, queue::QueueStore};
-use tokio::sync::watch;
 use tonic::{Code, Status};
 
 use self::queue_client::{Pull, UNKNOWN, fetch};
@@ -36,13 +34,13 @@ use crate::puller::is_worth_a_line;
 mod catch_up;
 mod collisions;
 mod deployment_gaps;
+mod job;
 mod queue_client;
+
+pub use job::start;
 
 /// Pause between two pulls of which the first said that there is more.
 const PAGE_EVERY: Duration = Duration::from_millis(20);
-
-/// How often the loops are compared with the directory and the ring, without a reason to.
-const RECONCILE_EVERY: Duration = Duration::from_secs(2);
 
 const MERGE_RETRY: retry::Policy = retry::Policy {
     initial: Duration::from_secs(1),
@@ -56,7 +54,7 @@ const MERGE_RETRY: retry::Policy = retry::Policy {
 const FETCH_RETRY: retry::Policy =
     retry::Policy::exponential(Duration::from_millis(200), Duration::from_secs(5));
 
-/// The dependencies of the loops.
+/// The dependencies of the job.
 #[derive(Clone)]
 pub struct NamespacePullerDeps {
     /// Clients of remote clusters, and the directory.
@@ -67,8 +65,6 @@ pub struct NamespacePullerDeps {
     pub queues: Arc<dyn QueueStore>,
     /// Where the audit logs of remote clusters are copied to.
     pub audit_copies: cluster_audit::Copies,
-    /// The group whose tasks the loops are.
-    pub tasks: Tasks,
 }
 
 /// A message that could not be merged, and its place in the queue.
@@ -80,122 +76,56 @@ pub struct NamespaceDlqEntry {
     pub task: ReplicationTask,
 }
 
-struct Reconciler {
-    deps: NamespacePullerDeps,
-    directory: watch::Receiver<u64>,
-    running: HashMap<ClusterName, Running>,
+/// The position in the namespace queue of one remote cluster.
+struct QueuePuller {
+    next: Pull,
+    failures: u32,
+    /// The id of this cluster's database at the last pull.
+    own_id: String,
 }
 
-/// Starts the job that keeps one loop running for each remote cluster that this host owns.
-pub fn start(deps: NamespacePullerDeps, jobs: &Jobs) {
-    jobs.spawn(move || Reconciler {
-        deps: deps.clone(),
-        directory: deps.remotes.clusters().watch(),
-        running: HashMap::default(),
-    });
-}
-
-impl Job for Reconciler {
-    const NAME: &'static str = "namespace-pullers";
-    const WAKES_ON_RING_CHANGE: bool = true;
-
-    async fn run(&mut self, run: &Run) -> Next {
-        let Self { deps, running, .. } = self;
-        let remotes = deps.remotes.clusters().remotes();
-        let wanted: Vec<_> = remotes
-            .iter()
-            .map(|c| c.name.clone())
-            .filter(|name| run.owns(&format!("namespace-replication/{name}")))
-            .collect();
-        running.retain(|cluster, pulling| wanted.contains(cluster) && !pulling.task.is_finished());
-        for cluster in wanted {
-            if running.contains_key(&cluster) {
-                continue;
-            }
-            running.insert(cluster.clone(), Running::start(deps, cluster));
+impl QueuePuller {
+    fn new() -> Self {
+        Self {
+            next: Pull::After(UNKNOWN),
+            failures: 0,
+            own_id: String::new(),
         }
-        Next::WhenWokenOrAfter(RECONCILE_EVERY)
     }
 
-    async fn woken(&mut self) {
-        changed(&mut self.directory).await;
-    }
-}
-
-/// A loop that pulls from one cluster. It ends when this is dropped.
-struct Running {
-    cancel: CancellationToken,
-    task: Task<()>,
-}
-
-impl Running {
-    fn start(deps: &NamespacePullerDeps, cluster: ClusterName) -> Self {
-        let cancel = CancellationToken::new();
-        let (cancelled, deps) = (cancel.clone(), deps.clone());
-        let (tasks, name) = (deps.tasks.clone(), format!("pull-namespaces-{cluster}"));
-        let task = tasks.spawn_restarting(TaskKind::Background, name, move || {
-            let (cancelled, deps, cluster) = (cancelled.clone(), deps.clone(), cluster.clone());
-            async move {
-                let copying = crate::audit::copy(
-                    &deps.remotes,
-                    &deps.audit_copies,
-                    &cluster,
-                    deps.tasks.beat(),
-                );
-                let counting = replication_peer::tally::keep(&deps.remotes, &cluster);
-                let pulling =
-                    futures::future::join3(pull_for_ever(&deps, &cluster), copying, counting);
-                cancelled.run_until_cancelled(pulling).await;
-            }
-        });
-        Self { cancel, task }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.cancel.cancel();
-    }
-}
-
-async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
-    let mut next = Pull::After(UNKNOWN);
-    let mut pauses = FETCH_RETRY.pauses();
-    let mut failures = 0_u32;
-    let mut own_id = String::new();
-    loop {
+    async fn round(&mut self, deps: &NamespacePullerDeps, source: &ClusterName, run: &Run) -> Next {
         // The source resends all namespaces to a new database that claims no position.
         let own = deps.remotes.clusters().current();
-        if own_id != own.cluster_id {
-            own_id.clone_from(&own.cluster_id);
-            next = Pull::After(UNKNOWN);
+        if self.own_id != own.cluster_id {
+            self.own_id.clone_from(&own.cluster_id);
+            self.next = Pull::After(UNKNOWN);
         }
-        match pull(deps, source, next).await {
+        match pull(deps, source, self.next).await {
             Ok(page) => {
-                pauses.reset();
-                failures = 0;
-                // More is to be had only where something came; a peer that says so for ever is asked rarely.
-                let has_advanced = next.retrieved() < page.last;
-                next = if has_advanced {
+                self.failures = 0;
+                // A peer that reports more messages without sending any is polled at the slow pace.
+                let has_advanced = self.next.retrieved() < page.last;
+                self.next = if has_advanced {
                     Pull::After(page.last)
                 } else {
                     Pull::LongPoll(page.last)
                 };
-                let pause = if has_advanced && page.has_more {
+                Next::After(if has_advanced && page.has_more {
                     PAGE_EVERY
                 } else {
                     Outbox::POLL_INTERVAL
-                };
-                tokio::time::sleep(pause).await;
+                })
             }
             Err(status) => {
-                failures += 1;
-                if is_worth_a_line(failures) {
-                    tracing::warn!(remote_cluster = %source, attempts = failures, error = %cluster_rpc::status::summary(&status), "cannot pull namespace changes from the remote cluster; retrying");
+                let error = cluster_rpc::status::summary(&status);
+                self.failures += 1;
+                if is_worth_a_line(self.failures) {
+                    tracing::warn!(remote_cluster = %source, attempts = self.failures, %error, "cannot pull namespace changes from the remote cluster; retrying");
                 }
-                // Begin again from what the source knows to be done.
-                next = Pull::After(UNKNOWN);
-                tokio::time::sleep(pauses.next_pause()).await;
+                run.failed(error);
+                // Continue from the position that the source has recorded.
+                self.next = Pull::After(UNKNOWN);
+                Next::Backoff(FETCH_RETRY)
             }
         }
     }

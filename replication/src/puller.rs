@@ -102,9 +102,15 @@ impl Job for Reconciler {
     const NAME: &'static str = "replication-pullers";
     const WAKES_ON_RING_CHANGE: bool = true;
 
-    async fn run(&mut self, _: &Run) -> Next {
+    async fn run(&mut self, run: &Run) -> Next {
         self.pullers.reconcile();
-        self.pullers.count();
+        let streams = self.pullers.status();
+        self.pullers.count(&streams);
+        if let Some(down) = streams.iter().find(|s| s.has_failed && !s.connected) {
+            let error = down.last_error.as_deref().unwrap_or_default();
+            let shard = down.key.client.shard;
+            run.failed(format!("cluster {}, shard {shard}: {error}", down.cluster));
+        }
         Next::WhenWokenOrAfter(RECONCILE_EVERY)
     }
 
@@ -158,10 +164,10 @@ impl Pullers {
         all
     }
 
-    fn count(&self) {
-        let mut by_cluster: HashMap<ClusterName, (i64, i64)> = HashMap::default();
-        for status in self.status() {
-            let counts = by_cluster.entry(status.cluster).or_default();
+    fn count(&self, streams: &[PullStatus]) {
+        let mut by_cluster: HashMap<&ClusterName, (i64, i64)> = HashMap::default();
+        for status in streams {
+            let counts = by_cluster.entry(&status.cluster).or_default();
             counts.0 += i64::from(status.connected);
             counts.1 += i64::try_from(status.pending).unwrap_or(i64::MAX);
         }
@@ -247,6 +253,7 @@ impl Pullers {
             high: None,
             pending: 0,
             last_error: None,
+            has_failed: false,
         }));
         let stream = stream::PullStream {
             cluster: wanted.cluster.clone(),
@@ -300,6 +307,7 @@ async fn keep_open<'a>(
         let was_connected = {
             let mut status = stream.status.lock();
             status.last_error = Some(ended.to_string());
+            status.has_failed = !ended.is_move();
             std::mem::take(&mut status.connected)
         };
         let lasted = begun.elapsed();

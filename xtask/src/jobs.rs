@@ -31,7 +31,7 @@ fn listed_jobs(root: &Path) -> anyhow::Result<BTreeSet<String>> {
     Ok(names.map(str::to_owned).collect())
 }
 
-/// Reads `NAME` in each implementation of `Job` outside the tests.
+/// Reads `NAME` in each implementation of `Job` or `KeyedJob` outside the tests.
 fn defined_jobs(root: &Path) -> anyhow::Result<BTreeSet<String>> {
     let mut files = Vec::new();
     for folder in ["cluster", "namespaces", "replication"] {
@@ -41,7 +41,8 @@ fn defined_jobs(root: &Path) -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for file in files {
         let text = fs::read_to_string(&file).with_context(|| format!("read {}", file.display()))?;
-        for implementation in text.split("\nimpl Job for ").skip(1) {
+        let headers = ["\nimpl Job for ", "\nimpl KeyedJob for "];
+        for implementation in headers.iter().flat_map(|header| text.split(header).skip(1)) {
             let name = implementation
                 .split_once("const NAME")
                 .and_then(|(_, rest)| rest.split('"').nth(1))

@@ -4,9 +4,10 @@ use std::{fmt, sync::Arc};
 
 use cluster_archive::Archives;
 use cluster_audit::{AuditLog, Copies};
+use cluster_jobs::Jobs;
 use cluster_membership::Membership;
 use cluster_rpc::{Gate, HistoryClient, MatchingClient};
-use cluster_runtime::{Env, Metrics, Overload, Settings, TaskKind, Tasks};
+use cluster_runtime::{Env, Metrics, Overload, Settings};
 use namespaces::{Clusters, Manager, Outbox, ReconnectedWorkers, Registry};
 use proto_services::{
     meridian::{
@@ -36,7 +37,7 @@ use crate::{
     quota::Quota,
     redirect::ForwardingPolicy,
     remotes::RemoteFrontends,
-    workflow_service::{Workflows, refresh_drainage_periodically},
+    workflow_service::{Workflows, start_drainage_job},
 };
 
 /// The dependencies of the frontend.
@@ -139,12 +140,9 @@ impl Frontend {
         }
     }
 
-    /// Starts the background work, which ends with the task group.
-    pub fn start_jobs(&self, tasks: &Tasks) {
-        let host = self.host.clone();
-        tasks.spawn_restarting(TaskKind::Background, "drainage-refresh", move || {
-            refresh_drainage_periodically(host.clone())
-        });
+    /// Starts the background jobs.
+    pub fn start_jobs(&self, jobs: &Jobs) {
+        start_drainage_job(&self.host, jobs);
     }
 
     /// The public API.

@@ -54,7 +54,7 @@ mod update_namespace;
 mod workers;
 mod workflow_rules;
 
-pub(crate) use deployments::refresh_drainage_periodically;
+pub(crate) use deployments::start_drainage_job;
 #[cfg(test)]
 pub(crate) use start::check as check_start;
 pub(crate) use system::{supported_clients, version_info};

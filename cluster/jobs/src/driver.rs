@@ -1,14 +1,15 @@
 //! Runs each job in a task of its own, so that a job that hangs delays no other.
 
-use std::future::pending;
+use std::{future::pending, sync::Arc};
 
-use cluster_runtime::{Beat, Metrics, SharedClock, TaskKind, Tasks, retry::Pauses};
+use cluster_runtime::{Beat, Metrics, SharedClock, TaskKind, Tasks, retry::Pauses, task::Task};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
     election::Election,
-    job::{Job, Next, Run, changed},
-    status::Status,
+    job::{Job, Next, Outcome, Run, changed},
+    status::{JobStatus, PartStatus},
 };
 
 /// Starts the jobs of one service. Cheap to clone.
@@ -24,7 +25,8 @@ struct Driver<J> {
     job: J,
     beat: Beat,
     election: Election,
-    status: Status,
+    /// Outlasts a restart after a panic.
+    status: Arc<Mutex<PartStatus>>,
 }
 
 impl Jobs {
@@ -41,28 +43,38 @@ impl Jobs {
     /// Starts a job. After a panic the driver calls `create` again, because the job's state may be
     /// inconsistent.
     pub fn spawn<J: Job>(&self, create: impl Fn() -> J + Send + 'static) {
-        let jobs = self.clone();
-        let start = move || {
-            let driver = Driver {
-                job: create(),
-                beat: jobs.tasks.beat(),
-                election: jobs.election.clone(),
-                status: Status::new(J::NAME, jobs.clock.clone(), &jobs.metrics),
-            };
-            driver.drive()
-        };
-        self.tasks
-            .spawn_restarting(TaskKind::Background, J::NAME, start);
-    }
-
-    /// Returns the election, for work that outlasts the run that started it.
-    pub fn election(&self) -> &Election {
-        &self.election
+        self.drive(J::NAME, self.status(J::NAME).part(None), create);
     }
 
     /// Returns the task group, for work that outlasts the run that started it.
     pub fn tasks(&self) -> &Tasks {
         &self.tasks
+    }
+
+    pub(crate) fn status(&self, name: &'static str) -> Arc<JobStatus> {
+        Arc::new(JobStatus::new(name, self.clock.clone(), &self.metrics))
+    }
+
+    pub(crate) fn drive<J: Job>(
+        &self,
+        name: &'static str,
+        status: PartStatus,
+        create: impl Fn() -> J + Send + 'static,
+    ) -> Task<()> {
+        let status = Arc::new(Mutex::new(status));
+        let beat = self.tasks.beat();
+        let election = self.election.clone();
+        let start = move || {
+            let driver = Driver {
+                job: create(),
+                beat,
+                election: election.clone(),
+                status: status.clone(),
+            };
+            driver.drive()
+        };
+        self.tasks
+            .spawn_restarting(TaskKind::Background, name, start)
     }
 }
 
@@ -94,7 +106,7 @@ impl<J: Job> Driver<J> {
             started = Instant::now();
             let run = Run::new(self.election.clone());
             next = self.job.run(&run).await;
-            self.status.record(run.into_outcome());
+            self.status.lock().record(run.into_outcome());
         }
     }
 
@@ -115,6 +127,15 @@ impl<J: Job> Driver<J> {
                 () = changed(&mut ring), if J::RING_KEY.is_some() => {}
                 () = sleep_until_due(due) => return,
             }
+        }
+    }
+}
+
+impl<J> Drop for Driver<J> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let outcome = Outcome::Failed("the job panicked".to_owned());
+            self.status.lock().record(outcome);
         }
     }
 }

@@ -12,6 +12,8 @@ use tokio::{
 
 use crate::{Election, Job, Jobs, Next, Run, changed};
 
+mod keyed;
+
 /// Every run takes this long.
 const RUN_TIME: Duration = ms(10);
 const END: u64 = 1_000_000;
@@ -37,12 +39,22 @@ struct Scripted<const HAS_KEY: bool> {
     wake: watch::Receiver<()>,
 }
 
-const KEYED: bool = true;
+const ELECTED: bool = true;
 const EVERY_HOST: bool = false;
 
 impl Host {
     fn start<const HAS_KEY: bool>(owner: &str, steps: &[Step]) -> Arc<Self> {
-        let host = Arc::new(Self {
+        let host = Self::new(owner, steps);
+        let shared = host.clone();
+        host.jobs().spawn(move || Scripted::<HAS_KEY> {
+            host: shared.clone(),
+            wake: shared.wake.subscribe(),
+        });
+        host
+    }
+
+    fn new(owner: &str, steps: &[Step]) -> Arc<Self> {
+        Arc::new(Self {
             start: Instant::now(),
             ring: watch::Sender::new(ring_of(owner)),
             wake: watch::Sender::new(()),
@@ -51,18 +63,15 @@ impl Host {
             steps: Mutex::new(steps.iter().copied().collect()),
             runs: Mutex::default(),
             not_elected: Mutex::default(),
-        });
+        })
+    }
+
+    fn jobs(self: &Arc<Self>) -> Jobs {
         let election = Election {
             host_id: "me".into(),
-            ring: host.ring.subscribe(),
+            ring: self.ring.subscribe(),
         };
-        let jobs = Jobs::new(election, host.clone(), &host.metrics, &host.tasks);
-        let shared = host.clone();
-        jobs.spawn(move || Scripted::<HAS_KEY> {
-            host: shared.clone(),
-            wake: shared.wake.subscribe(),
-        });
-        host
+        Jobs::new(election, self.clone(), &self.metrics, &self.tasks)
     }
 
     async fn at(&self, time: u64) -> &Self {
@@ -206,7 +215,7 @@ async fn a_closed_channel_wakes_no_job() {
 #[tokio::test(start_paused = true)]
 async fn only_the_owner_of_the_key_runs_the_job() {
     let periodic: Step = |_| Next::Period(ms(500));
-    let host = Host::start::<KEYED>("other", &[periodic, periodic, |_| Next::Now]);
+    let host = Host::start::<ELECTED>("other", &[periodic, periodic, |_| Next::Now]);
     host.at(500).await.wake();
     host.at(1_000).await.elect("me");
     // A ring change that leaves the key here neither shortens nor restarts the pause.

@@ -10,14 +10,13 @@ mod writer;
 
 use std::time::Duration;
 
-use cluster_jobs::{Job, Jobs, Next, Run};
+use cluster_jobs::{Jobs, KeyTask, KeyedJob, Next, Placement, Run};
 use cluster_runtime::Metrics;
-use namespaces::{BACKUP_STATUS_COLLECTION, Backup, FINAL_BACKUP_WITHIN, Namespace};
+use namespaces::{BACKUP_STATUS_COLLECTION, Backup, FINAL_BACKUP_WITHIN, Namespace, PacedWatch};
 use prometheus::GaugeVec;
 use proto_failover::meridian::backup::v1::BackupStatus;
 use proto_ids::NamespaceId;
 use proto_messages::time::duration_to_proto;
-use tokio::time::{Instant, sleep_until};
 
 use self::writer::Writer;
 use crate::{
@@ -25,7 +24,6 @@ use crate::{
     error::{Error, Result},
     record::Record,
     storage::{Catalog, Objects, Restorable},
-    supervisor::Supervisor,
     times,
 };
 
@@ -35,13 +33,14 @@ const ROUND_EVERY: Duration = Duration::from_secs(5);
 const BUSY_ROUND_EVERY: Duration = Duration::from_millis(200);
 
 struct BackupJob {
-    supervisor: Supervisor,
-    latest_time: GaugeVec,
+    deps: BackupDeps,
+    changes: PacedWatch,
 }
 
 /// The task of one namespace.
 struct BackupTask {
     deps: BackupDeps,
+    id: NamespaceId,
     /// Dropped after an error, so that the next round starts from what the storage has.
     writer: Option<Writer>,
     latest_time: GaugeVec,
@@ -65,32 +64,41 @@ pub(crate) fn start(deps: &BackupDeps, metrics: &Metrics, jobs: &Jobs) {
         &["namespace"],
     );
     let deps = deps.clone();
-    jobs.spawn(move || BackupJob {
-        supervisor: Supervisor::new(BackupJob::NAME, &deps),
-        latest_time: latest_time.clone(),
+    let create = {
+        let deps = deps.clone();
+        move || BackupJob {
+            deps: deps.clone(),
+            changes: deps.registry.watch_paced(),
+        }
+    };
+    jobs.spawn_keyed(create, move |id| {
+        let namespace = deps.registry.by_id(id);
+        BackupTask {
+            deps: deps.clone(),
+            id: id.clone(),
+            writer: None,
+            latest_time: latest_time.clone(),
+            label: namespace.map(|n| n.name.to_string()).unwrap_or_default(),
+            is_failing: false,
+        }
     });
 }
 
-impl Job for BackupJob {
-    const NAME: &'static str = "namespace-backups";
-    const WAKES_ON_RING_CHANGE: bool = true;
+impl KeyedJob for BackupJob {
+    type Key = NamespaceId;
 
-    async fn run(&mut self, run: &Run) -> Next {
-        self.supervisor.reconcile(run, is_backed_up, |deps, id| {
-            let namespace = deps.registry.by_id(&id);
-            let task = BackupTask {
-                label: namespace.map(|n| n.name.to_string()).unwrap_or_default(),
-                deps,
-                writer: None,
-                latest_time: self.latest_time.clone(),
-                is_failing: false,
-            };
-            task.run(id)
-        })
+    const NAME: &'static str = "namespace-backups";
+    const PLACEMENT: Placement<NamespaceId> =
+        Placement::ByKey(|id| format!("namespace-backups/{id}"));
+
+    async fn keys(&mut self, _: &Run) -> Option<Vec<NamespaceId>> {
+        let all = self.deps.registry.all().into_iter();
+        let backed_up = all.filter(|namespace| is_backed_up(&self.deps, namespace));
+        Some(backed_up.map(|namespace| namespace.id.clone()).collect())
     }
 
     async fn woken(&mut self) {
-        self.supervisor.changed().await;
+        self.changes.changed().await;
     }
 }
 
@@ -103,33 +111,38 @@ fn is_backed_up(deps: &BackupDeps, namespace: &Namespace) -> bool {
         && namespace.deletion.is_none_or(has_runs)
 }
 
-impl BackupTask {
-    async fn run(mut self, id: NamespaceId) {
-        loop {
-            let began = Instant::now();
-            let namespace = self.deps.registry.by_id(&id);
-            let namespace = namespace.filter(|namespace| is_backed_up(&self.deps, namespace));
-            let Some((backup, namespace)) = namespace.and_then(|n| Some((n.backup()?, n))) else {
-                return;
-            };
-            let observed = Box::pin(self.round(&namespace, &backup)).await;
-            let has_more = observed.as_ref().is_ok_and(|found| found.has_more);
-            if let Err(error) = self.report(&namespace, &backup, observed).await {
-                tracing::debug!(namespace = %namespace.name, %error, "cannot store the state of a backup");
-            }
-            sleep_until(
-                began
-                    + if has_more {
-                        BUSY_ROUND_EVERY
-                    } else {
-                        ROUND_EVERY
-                    },
-            )
-            .await;
+impl KeyTask for BackupTask {
+    async fn round(&mut self, run: &Run) -> Next {
+        let namespace = self.deps.registry.by_id(&self.id);
+        let namespace = namespace.filter(|namespace| is_backed_up(&self.deps, namespace));
+        let Some((backup, namespace)) = namespace.and_then(|n| Some((n.backup()?, n))) else {
+            // The time for a deleted namespace's last backup ends without a new listing.
+            self.writer = None;
+            self.remove_gauge();
+            return Next::WhenWoken;
+        };
+        let observed = Box::pin(self.observe(&namespace, &backup)).await;
+        let has_more = observed.as_ref().is_ok_and(|found| found.has_more);
+        if let Some(error) = observed
+            .as_ref()
+            .map_or_else(Some, |found| found.error.as_ref())
+        {
+            run.failed(error);
         }
+        if let Err(error) = self.report(&namespace, &backup, observed).await {
+            run.failed(format!("cannot store the state of the backup: {error}"));
+        }
+        Next::Period(if has_more {
+            BUSY_ROUND_EVERY
+        } else {
+            ROUND_EVERY
+        })
     }
+}
 
-    async fn round(&mut self, namespace: &Namespace, backup: &Backup) -> Result<Observation> {
+impl BackupTask {
+    /// Continues the backup in the active cluster, and reads it in a standby.
+    async fn observe(&mut self, namespace: &Namespace, backup: &Backup) -> Result<Observation> {
         let writer = self.writer.take();
         if !namespace.is_active_in(&self.deps.clusters.current_name()) {
             let catalog = Catalog::read(&Objects::open(&self.deps, &backup.uri)?).await?;
@@ -192,11 +205,15 @@ impl BackupTask {
             .set(seconds);
         record.save().await
     }
+
+    fn remove_gauge(&self) {
+        // This fails only if the gauge is not set.
+        let _ = self.latest_time.remove_label_values(&[&self.label]);
+    }
 }
 
 impl Drop for BackupTask {
     fn drop(&mut self) {
-        // This fails only if no round has set the gauge.
-        let _ = self.latest_time.remove_label_values(&[&self.label]);
+        self.remove_gauge();
     }
 }

@@ -15,19 +15,18 @@ mod source;
 
 use std::time::Duration;
 
-use cluster_jobs::{Job, Jobs, Next, Run};
+use cluster_jobs::{Jobs, KeyTask, KeyedJob, Next, Placement, Run};
 use cluster_runtime::retry;
-use namespaces::{COPY_PROGRESS_COLLECTION, Namespace};
+use namespaces::{COPY_PROGRESS_COLLECTION, Namespace, PacedWatch};
 use proto_failover::meridian::backup::v1::CopyProgress;
 use proto_ids::NamespaceId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub(crate) use self::{plan::Plan, preview::preview};
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},
     record::Record,
-    supervisor::Supervisor,
     times,
 };
 
@@ -36,24 +35,70 @@ const RETRY: retry::Policy =
 /// How often a copy that has failed checks whether an operator has restarted it.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
-struct CopyJob(Supervisor);
+struct CopyJob {
+    deps: BackupDeps,
+    changes: PacedWatch,
+}
+
+/// The task of one copy.
+struct CopyTask {
+    deps: BackupDeps,
+    id: NamespaceId,
+    last_success: Instant,
+}
 
 pub(crate) fn start(deps: &BackupDeps, jobs: &Jobs) {
     let deps = deps.clone();
-    jobs.spawn(move || CopyJob(Supervisor::new(CopyJob::NAME, &deps)));
+    let create = {
+        let deps = deps.clone();
+        move || CopyJob {
+            deps: deps.clone(),
+            changes: deps.registry.watch_paced(),
+        }
+    };
+    jobs.spawn_keyed(create, move |id| CopyTask {
+        deps: deps.clone(),
+        id: id.clone(),
+        last_success: Instant::now(),
+    });
 }
 
-impl Job for CopyJob {
-    const NAME: &'static str = "namespace-copies";
-    const WAKES_ON_RING_CHANGE: bool = true;
+impl KeyedJob for CopyJob {
+    type Key = NamespaceId;
 
-    async fn run(&mut self, run: &Run) -> Next {
-        self.0
-            .reconcile(run, |_, namespace| has_work(namespace), work_on)
+    const NAME: &'static str = "namespace-copies";
+    const PLACEMENT: Placement<NamespaceId> =
+        Placement::ByKey(|id| format!("namespace-copies/{id}"));
+
+    async fn keys(&mut self, _: &Run) -> Option<Vec<NamespaceId>> {
+        let all = self.deps.registry.all().into_iter();
+        let copies = all.filter(|namespace| has_work(namespace));
+        Some(copies.map(|namespace| namespace.id.clone()).collect())
     }
 
     async fn woken(&mut self) {
-        self.0.changed().await;
+        self.changes.changed().await;
+    }
+}
+
+impl KeyTask for CopyTask {
+    async fn round(&mut self, run: &Run) -> Next {
+        let deps = &self.deps;
+        let Some(namespace) = deps.registry.by_id(&self.id).filter(|n| has_work(n)) else {
+            return Next::WhenWoken;
+        };
+        match Box::pin(step(deps, &namespace, run)).await {
+            Ok(pause) => {
+                self.last_success = Instant::now();
+                Next::After(pause)
+            }
+            Err(error) => {
+                run.failed(&error);
+                // If the error cannot be stored either, the next attempt meets it again.
+                let _ = note_error(deps, &namespace, &error, &mut self.last_success).await;
+                Next::Backoff(RETRY)
+            }
+        }
     }
 }
 
@@ -68,34 +113,17 @@ pub(crate) async fn load_progress(
     Record::load(deps, COPY_PROGRESS_COLLECTION, id).await
 }
 
-async fn work_on(deps: BackupDeps, id: NamespaceId) {
-    let mut pauses = RETRY.pauses();
-    let mut last_success = Instant::now();
-    while let Some(namespace) = deps.registry.by_id(&id).filter(|n| has_work(n)) {
-        match Box::pin(step(&deps, &namespace)).await {
-            Ok(pause) => {
-                pauses.reset();
-                last_success = Instant::now();
-                sleep(pause).await;
-            }
-            Err(error) => {
-                tracing::info!(namespace = %namespace.name, %error, "a step of a namespace's copy has failed");
-                // If the error cannot be stored either, the next attempt meets it again.
-                let _ = note_error(&deps, &namespace, &error, &mut last_success).await;
-                sleep(pauses.next_pause()).await;
-            }
-        }
-    }
-}
-
 /// Does what is due, and returns the pause before the next step.
-async fn step(deps: &BackupDeps, namespace: &Namespace) -> Result<Duration> {
+async fn step(deps: &BackupDeps, namespace: &Namespace, run: &Run) -> Result<Duration> {
     let mut progress = load_progress(deps, &namespace.id).await?;
     if !progress.exists() {
         let text = "the copy's progress is lost; delete the namespace, and start again";
         return Err(Error::Refused(text.to_owned()));
     }
     if progress.value.end_time.is_some() {
+        if !progress.value.failure.is_empty() {
+            run.failed(&progress.value.failure);
+        }
         if namespace.is_rehearsal() {
             rehearsal::remove_if_abandoned(deps, namespace, &progress.value).await?;
         }

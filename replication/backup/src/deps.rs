@@ -31,7 +31,7 @@ pub struct BackupDeps {
     pub settings: Settings,
     /// The clock and randomness.
     pub env: Env,
-    /// The group of the tasks that work on one backup or copy.
+    /// The group of the service's tasks.
     pub tasks: Tasks,
 }
 

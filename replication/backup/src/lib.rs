@@ -17,7 +17,6 @@ mod record;
 mod scan;
 mod service;
 mod storage;
-mod supervisor;
 mod times;
 
 pub use deps::BackupDeps;

@@ -12,6 +12,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_jobs::{Next, Run};
 use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::{TallyRequest, TallyResponse};
 use tokio::time::Instant;
@@ -164,24 +165,40 @@ pub async fn glance(remotes: &Remotes, cluster: &ClusterName) -> Option<OldCopy>
     }
 }
 
-/// Has a cluster count for ever, and says once when it turns out to be an old copy.
-pub async fn keep(remotes: &Remotes, cluster: &ClusterName) {
-    let (mut is_refused, mut purpose) = (false, Purpose::Begin);
-    loop {
+/// Keeps the counter of one remote cluster rising, and logs once if its database is stale.
+#[derive(Default)]
+pub struct TallyKeeper {
+    has_begun: bool,
+    is_stale: bool,
+}
+
+impl TallyKeeper {
+    /// Requests and records one count.
+    pub async fn round(&mut self, remotes: &Remotes, cluster: &ClusterName, run: &Run) -> Next {
+        let purpose = if std::mem::replace(&mut self.has_begun, true) {
+            Purpose::Advance
+        } else {
+            Purpose::Begin
+        };
         let found = ask(remotes, cluster, purpose).await;
-        purpose = Purpose::Advance;
         match &found {
-            Ok(_) if std::mem::take(&mut is_refused) => {
+            Ok(_) if std::mem::take(&mut self.is_stale) => {
                 tracing::info!(remote_cluster = %cluster, "the remote cluster's database is no longer stale; accepting the cluster again");
             }
-            Err(Doubt::OldCopy(copy)) if !std::mem::replace(&mut is_refused, true) => {
+            Err(Doubt::OldCopy(copy)) if !std::mem::replace(&mut self.is_stale, true) => {
                 tracing::error!(remote_cluster = %cluster, "{copy}");
             }
-            // That a cluster or the store is away is told by others.
+            // Other tasks warn if the cluster or the store is unreachable.
             _ => {}
         }
-        let keeps_none = matches!(found, Ok(Passed::KeepsNone));
-        tokio::time::sleep(if keeps_none { WITHOUT_EVERY } else { EVERY }).await;
+        match found {
+            Ok(Passed::Counted) => Next::After(EVERY),
+            Ok(Passed::KeepsNone) => Next::After(WITHOUT_EVERY),
+            Err(doubt) => {
+                run.failed(doubt);
+                Next::After(EVERY)
+            }
+        }
     }
 }
 

@@ -54,4 +54,6 @@ pub struct PullStatus {
     pub pending: usize,
     /// Why the last connection ended.
     pub last_error: Option<String>,
+    /// Whether that was a failure, and neither a renewal nor a move of the shard.
+    pub has_failed: bool,
 }

@@ -9,9 +9,9 @@
 //! - A cluster that is partial, has lost its disk or is missing many runs is *backfilled* first. A
 //!   standby does the same for an active cluster that was made active before it was filled.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use cluster_jobs::{Job, Jobs, Next, Run, changed};
+use cluster_jobs::{Jobs, KeyedJob, Placement, Run, changed};
 use proto_ids::ClusterName;
 use tokio::sync::watch;
 
@@ -25,63 +25,53 @@ mod standing;
 
 pub use context::ResyncDeps;
 
-use context::{Context, ScopedTask};
+use context::Context;
+use schedule::VerifierTask;
 
-/// How often the verifiers of this host are matched with the cluster list.
-const RECONCILE_EVERY: Duration = Duration::from_secs(10);
-
-/// Keeps one verifier running for each remote cluster that the ring assigns to this host.
-struct Reconciler {
+/// Has one verifier for each remote cluster.
+struct ResyncJob {
     context: Arc<Context>,
     directory: watch::Receiver<u64>,
-    running: BTreeMap<ClusterName, ScopedTask>,
 }
 
 /// Starts the standing verification.
 pub fn start(deps: ResyncDeps, jobs: &Jobs) {
     let context = Arc::new(Context::new(deps));
-    jobs.spawn(move || Reconciler {
-        context: context.clone(),
-        directory: context.deps.remotes.clusters().watch(),
-        running: BTreeMap::new(),
+    let create = {
+        let context = context.clone();
+        move || ResyncJob {
+            context: context.clone(),
+            directory: context.deps.remotes.clusters().watch(),
+        }
+    };
+    jobs.spawn_keyed(create, move |cluster| {
+        VerifierTask::new(context.clone(), cluster.clone())
     });
 }
 
-impl Job for Reconciler {
-    const NAME: &'static str = "resync";
-    const WAKES_ON_RING_CHANGE: bool = true;
+impl KeyedJob for ResyncJob {
+    type Key = ClusterName;
 
-    async fn run(&mut self, run: &Run) -> Next {
-        let context = &self.context;
-        let running = &mut self.running;
-        let deps = &context.deps;
-        let clusters = deps.remotes.clusters();
-        let removed = running.keys().filter(|name| clusters.get(name).is_none());
-        for cluster in removed.cloned().collect::<Vec<_>>() {
-            running.remove(&cluster);
-            context.meters.clear(cluster.as_str());
-            if let Err(error) = deps.store.delete(&cluster).await {
-                run.failed(format!("cannot delete the record of {cluster}: {error}"));
-            }
-        }
-        running.retain(|_, task| !task.is_finished());
-        for remote in clusters.remotes() {
-            let name = &remote.name;
-            if !run.owns(&format!("verify/{name}")) {
-                running.remove(name);
-                context.meters.clear(name.as_str());
-            } else if !running.contains_key(name) {
-                let verify = schedule::verify_forever(context.clone(), name.clone());
-                running.insert(
-                    name.clone(),
-                    context.spawn(format!("verify-{name}"), verify),
-                );
-            }
-        }
-        Next::WhenWokenOrAfter(RECONCILE_EVERY)
+    const NAME: &'static str = "resync";
+    const PLACEMENT: Placement<ClusterName> =
+        Placement::ByKey(|cluster| format!("verify/{cluster}"));
+
+    async fn keys(&mut self, _: &Run) -> Option<Vec<ClusterName>> {
+        let remotes = self.context.deps.remotes.clusters().remotes();
+        Some(remotes.iter().map(|remote| remote.name.clone()).collect())
     }
 
     async fn woken(&mut self) {
         changed(&mut self.directory).await;
+    }
+
+    async fn stopped(&mut self, cluster: &ClusterName, run: &Run) {
+        self.context.meters.clear(cluster.as_str());
+        let deps = &self.context.deps;
+        if deps.remotes.clusters().get(cluster).is_none()
+            && let Err(error) = deps.store.delete(cluster).await
+        {
+            run.failed(format!("cannot delete the record of {cluster}: {error}"));
+        }
     }
 }

@@ -11,6 +11,6 @@ mod routing;
 mod store;
 mod task_queues;
 
-pub(crate) use self::drainage_job::refresh_drainage_periodically;
+pub(crate) use self::drainage_job::start_drainage_job;
 pub(super) use self::{registration::after_registration, store::check_available};
 pub(super) use crate::registrations::Registration;

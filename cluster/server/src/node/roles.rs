@@ -351,7 +351,6 @@ fn worker(
             context.store.queue.clone(),
             context.settings.clone(),
         ),
-        tasks: tasks.clone(),
     };
     replication::namespaces::start(deps, &jobs);
     failover::start_jobs(context, membership, &jobs);
@@ -435,7 +434,7 @@ fn frontend(
         env: context.env.clone(),
         metrics: context.metrics.clone(),
     });
-    frontend.start_jobs(tasks);
+    frontend.start_jobs(&context.jobs(membership, Role::Frontend, tasks));
     running.gate = Some(frontend.gate());
     let mut mount = RoutesBuilder::default();
     mount.add_service(tuned!(

@@ -73,9 +73,15 @@ impl PlanStore {
         self.active.put(name, &now.nanos()).await
     }
 
-    /// Returns the names of the active plans, with the time of their activation.
-    pub(super) async fn active(&self) -> Result<Vec<(String, i64)>, StoreError> {
-        self.active.list("", None, ACTIVE_PLANS_MAX).await
+    /// Returns the names of the active plans.
+    pub(super) async fn active(&self) -> Result<Vec<String>, StoreError> {
+        let index = self.active.list("", None, ACTIVE_PLANS_MAX).await?;
+        Ok(index.into_iter().map(|(name, _)| name).collect())
+    }
+
+    /// Returns when an active plan was last activated.
+    pub(super) async fn activation(&self, name: &str) -> Result<Option<i64>, StoreError> {
+        self.active.get(name).await
     }
 
     /// Removes an idle plan from the index, unless it was activated recently or again.

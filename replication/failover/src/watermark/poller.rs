@@ -3,13 +3,12 @@
 //! The ring assigns each remote cluster to one worker host. If two hosts write during a ring
 //! change, either record is true.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use cluster_jobs::{Election, Job, Jobs, Next, Run};
+use cluster_jobs::{Jobs, KeyTask, KeyedJob, Next, Placement, Run};
 use cluster_membership::Membership;
-use cluster_runtime::{SharedClock, TaskKind, Tasks, task::Task};
+use cluster_runtime::SharedClock;
 use namespaces::Registry;
-use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::GetWriteProgressRequest;
 use proto_ids::{ClusterName, Timestamp};
 use replication_peer::{
@@ -46,36 +45,31 @@ pub struct WatermarkPoller {
     pub clock: SharedClock,
 }
 
-/// Gives each cluster its own task, so that a frozen cluster delays no other.
-struct Supervisor {
+/// The task of one remote cluster.
+struct SourceTask {
     poller: WatermarkPoller,
-    election: Election,
-    tasks: Tasks,
-    running: BTreeMap<ClusterName, Task<()>>,
-    errors: Arc<Errors>,
+    source: ClusterName,
+    /// Dropped after an error, so that the next round resumes from the stored watermarks.
+    tracker: Option<Tracker>,
 }
-
-/// The clusters whose last poll failed. An entry outlasts its task, until a poll succeeds.
-type Errors = Mutex<BTreeMap<ClusterName, Status>>;
 
 impl WatermarkPoller {
     /// Starts the job.
     pub fn start(self, jobs: &Jobs) {
-        let election = jobs.election().clone();
-        let tasks = jobs.tasks().clone();
-        jobs.spawn(move || Supervisor {
-            poller: self.clone(),
-            election: election.clone(),
-            tasks: tasks.clone(),
-            running: BTreeMap::new(),
-            errors: Arc::default(),
-        });
+        let poller = self.clone();
+        jobs.spawn_keyed(
+            move || self.clone(),
+            move |source| SourceTask {
+                poller: poller.clone(),
+                source: source.clone(),
+                tracker: None,
+            },
+        );
     }
 
-    fn must_poll(&self, source: &ClusterName, election: &Election) -> bool {
+    fn must_poll(&self, source: &ClusterName) -> bool {
         let known = self.remotes.clusters().get(source);
-        election.owns(&format!("watermark/{source}"))
-            && known.is_some_and(|known| peer::has_service(known.release.as_ref()))
+        known.is_some_and(|known| peer::has_service(known.release.as_ref()))
             && self
                 .registry
                 .all()
@@ -83,31 +77,30 @@ impl WatermarkPoller {
                 .any(|n| n.active_cluster == *source)
     }
 
-    async fn follow(
+    async fn poll(
         &self,
         source: &ClusterName,
-        election: &Election,
-        errors: &Errors,
-    ) -> Result<(), Status> {
-        let (records, key) = (&self.store.0, source.as_str());
-        let stored = records.get(key).await.map_err(unavailable)?;
-        let mut tracker = Tracker::resume(stored.unwrap_or_default());
-        while self.must_poll(source, election) {
-            let next = sleep(SAMPLE_INTERVAL);
-            self.sample(source, &mut tracker).await?;
-            if !tracker.is_caught_up() {
-                sleep(CONFIRMATION_DELAY).await;
-                self.sample(source, &mut tracker).await?;
+        tracker: Option<Tracker>,
+    ) -> Result<Tracker, Status> {
+        let records = &self.store.0;
+        let mut tracker = match tracker {
+            Some(tracker) => tracker,
+            None => {
+                let stored = records.get(source.as_str()).await.map_err(unavailable)?;
+                Tracker::resume(stored.unwrap_or_default())
             }
-            self.check_database(source, &mut tracker).await;
-            records
-                .put(key, &tracker.watermarks)
-                .await
-                .map_err(unavailable)?;
-            errors.lock().remove(source);
-            next.await;
+        };
+        self.sample(source, &mut tracker).await?;
+        if !tracker.is_caught_up() {
+            sleep(CONFIRMATION_DELAY).await;
+            self.sample(source, &mut tracker).await?;
         }
-        Ok(())
+        self.check_database(source, &mut tracker).await;
+        records
+            .put(source.as_str(), &tracker.watermarks)
+            .await
+            .map_err(unavailable)?;
+        Ok(tracker)
     }
 
     /// Has `source` check this cluster's database for a rollback, if the history hosts have changed.
@@ -137,37 +130,34 @@ impl WatermarkPoller {
     }
 }
 
-impl Supervisor {
-    fn spawn(&self, source: ClusterName) -> Task<()> {
-        let poller = self.poller.clone();
-        let election = self.election.clone();
-        let errors = self.errors.clone();
-        self.tasks
-            .spawn(TaskKind::Background, "watermark", async move {
-                if let Err(error) = poller.follow(&source, &election, &errors).await {
-                    errors.lock().insert(source, error);
-                }
-            })
+impl KeyedJob for WatermarkPoller {
+    type Key = ClusterName;
+
+    const NAME: &'static str = "watermarks";
+    const PLACEMENT: Placement<ClusterName> =
+        Placement::ByKey(|source| format!("watermark/{source}"));
+
+    async fn keys(&mut self, _: &Run) -> Option<Vec<ClusterName>> {
+        let remotes = self.remotes.clusters().remotes().into_iter();
+        let names = remotes.map(|remote| remote.name.clone());
+        Some(names.filter(|name| self.must_poll(name)).collect())
+    }
+
+    fn next_listing(&self) -> Next {
+        Next::WhenWokenOrAfter(SAMPLE_INTERVAL)
     }
 }
 
-impl Job for Supervisor {
-    const NAME: &'static str = "watermarks";
-
-    async fn run(&mut self, run: &Run) -> Next {
-        self.running.retain(|_, task| !task.is_finished());
-        for remote in self.poller.remotes.clusters().remotes() {
-            let source = &remote.name;
-            if !self.running.contains_key(source) && self.poller.must_poll(source, &self.election) {
-                self.running
-                    .insert(source.clone(), self.spawn(source.clone()));
-            }
+impl KeyTask for SourceTask {
+    async fn round(&mut self, run: &Run) -> Next {
+        let tracker = self.tracker.take();
+        if !self.poller.must_poll(&self.source) {
+            return Next::WhenWoken;
         }
-        let mut errors = self.errors.lock();
-        errors.retain(|source, _| self.running.contains_key(source));
-        for (source, error) in errors.iter() {
-            run.failed(format!("cluster {source}: {}", error.message()));
+        match self.poller.poll(&self.source, tracker).await {
+            Ok(tracker) => self.tracker = Some(tracker),
+            Err(error) => run.failed(error.message()),
         }
-        Next::After(SAMPLE_INTERVAL)
+        Next::Period(SAMPLE_INTERVAL)
     }
 }

@@ -1,14 +1,15 @@
-//! The main loop of a verifier: it alternates between rounds and pages of passes, stores the result
+//! The task of a verifier: it alternates between rounds and pages of passes, stores the result
 //! and publishes it as metrics.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use cluster_jobs::{KeyTask, Next, Run};
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::meridian::record::v1::{
     VerificationRecord, verification_pass::Kind as PassKind,
 };
 use schema_store::StoreError;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::{context::Context, meters::Known, standing::Standing};
 use crate::{
@@ -26,43 +27,77 @@ const BACKLOG_PAUSE: Duration = Duration::from_millis(50);
 /// How often a record is written whose only changes are its times and the slow pass's cursor.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
 
-pub(super) async fn verify_forever(context: Arc<Context>, cluster: ClusterName) {
-    let deps = &context.deps;
-    let interval = || {
-        deps.settings
-            .get(&ROUND_INTERVAL)
-            .clamp(BACKLOG_PAUSE, ROUND_INTERVAL_MAX)
-    };
-    let saved = loop {
-        match deps.store.load(deps.remotes.clusters(), &cluster).await {
-            Ok(results) => break Arc::unwrap_or_clone(results.record),
-            Err(error) => {
-                tracing::debug!(remote_cluster = %cluster, %error, "cannot load the verification record");
-                sleep(interval()).await;
-            }
+/// Verifies one remote cluster.
+pub(super) struct VerifierTask {
+    context: Arc<Context>,
+    cluster: ClusterName,
+    /// Absent until the stored record has been loaded.
+    standing: Option<Standing>,
+    /// The passes use the time until the next round. They run at its start, so that the driver
+    /// receives each round's outcome without delay.
+    passes_until: Instant,
+}
+
+impl VerifierTask {
+    pub(super) fn new(context: Arc<Context>, cluster: ClusterName) -> Self {
+        Self {
+            context,
+            cluster,
+            standing: None,
+            passes_until: Instant::now(),
         }
-    };
-    let mut standing = Standing::new(context.clone(), cluster.clone(), saved);
-    loop {
+    }
+
+    async fn load(&self) -> Result<Standing, StoreError> {
+        let deps = &self.context.deps;
+        let results = deps.store.load(deps.remotes.clusters(), &self.cluster);
+        let saved = Arc::unwrap_or_clone(results.await?.record);
+        let cluster = self.cluster.clone();
+        Ok(Standing::new(self.context.clone(), cluster, saved))
+    }
+}
+
+impl KeyTask for VerifierTask {
+    async fn round(&mut self, run: &Run) -> Next {
+        let interval = self.context.deps.settings.get(&ROUND_INTERVAL);
+        let interval = interval.clamp(BACKLOG_PAUSE, ROUND_INTERVAL_MAX);
+        let Some(standing) = &mut self.standing else {
+            return match self.load().await {
+                Ok(standing) => {
+                    self.standing = Some(standing);
+                    run.skipped();
+                    Next::Now
+                }
+                Err(error) => {
+                    run.failed(format!("cannot load the verification record: {error}"));
+                    Next::After(interval)
+                }
+            };
+        };
+        standing.run_passes(self.passes_until).await;
         let began = Instant::now();
         let round = standing.round().await;
         let error = round
             .as_ref()
             .map_or_else(Some, |round| round.obstacle.as_ref());
+        if let Some(error) = error {
+            run.failed(error);
+        }
         standing.driver.verifier.record.error = error.map(ToString::to_string).unwrap_or_default();
         standing.publish_metrics();
         if let Err(error) = standing.save().await {
-            tracing::debug!(remote_cluster = %cluster, %error, "cannot store the verification record");
+            run.failed(format!("cannot store the verification record: {error}"));
         }
         let earliest = Instant::now() + BACKLOG_PAUSE;
-        match round {
-            Ok(round) if round.has_backlog => standing.run_passes(earliest).await,
-            Ok(_) => standing.run_passes(earliest.max(began + interval())).await,
-            Err(error) => {
-                tracing::debug!(remote_cluster = %cluster, %error, "a verification round failed");
-                sleep(interval()).await;
+        self.passes_until = match round {
+            Ok(round) if round.has_backlog => earliest,
+            Ok(_) => earliest.max(began + interval),
+            Err(_) => {
+                self.passes_until = began;
+                return Next::After(interval);
             }
-        }
+        };
+        Next::Now
     }
 }
 

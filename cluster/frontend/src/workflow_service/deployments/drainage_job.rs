@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use cluster_membership::Role;
+use cluster_jobs::{Jobs, KeyTask, KeyedJob, Next, Placement, Run};
 use namespaces::Namespace;
 use proto_ids::NamespaceId;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout},
+};
 use tonic::Status;
 
 use super::{drainage, store};
@@ -17,54 +20,105 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the namespace cache is searched for grace periods that have ended.
 const SCAN_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The namespaces that one frontend refreshes concurrently. Each refresh queries visibility.
+const CONCURRENT_REFRESHES_MAX: usize = 4;
+
+/// Has one task for each namespace that is active here and has versions that are no longer in use.
+struct DrainageJob {
+    host: Arc<Host>,
+}
+
+/// Refreshes every deployment of a namespace once in each interval, and also when the grace period
+/// of a version ends, so that a version without workflows does not wait for both.
+struct DrainageTask {
+    host: Arc<Host>,
+    slots: Arc<Semaphore>,
+    id: NamespaceId,
+    last_full_refresh: Instant,
+    /// The grace periods after whose end a refresh has succeeded.
+    refreshed: BTreeSet<GracePeriod>,
+}
+
 /// Identifies the grace period of a draining version.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct GracePeriod {
-    namespace: NamespaceId,
     deployment: String,
     began_nanos: i64,
 }
 
-/// Runs until dropped. It refreshes every deployment once in each interval, and also when the grace
-/// period of a version ends, so that a version without workflows does not wait for both.
-pub(crate) async fn refresh_drainage_periodically(host: Arc<Host>) {
-    let mut last_full_round = Instant::now();
-    let mut ended = BTreeSet::new();
-    loop {
-        let interval = host.settings.get(&limits::DRAINAGE_REFRESH);
-        tokio::time::sleep(interval.min(SCAN_INTERVAL)).await;
-        let is_full_round = interval <= last_full_round.elapsed();
-        let ended_before = std::mem::take(&mut ended);
-        for namespace in host.registry.all() {
-            if !is_responsible(&host, &namespace) {
-                continue;
-            }
-            let periods = ended_grace_periods(&host, &namespace);
-            let names = if is_full_round {
-                deployments_with_old_versions(&namespace)
-            } else {
-                let just_ended = periods.difference(&ended_before);
-                just_ended.map(|period| period.deployment.clone()).collect()
-            };
-            ended.extend(periods);
-            if let Err(error) = refresh_all(&host, &namespace, names).await {
-                tracing::info!(namespace = %namespace.name, error = error.message(),
-                    "cannot refresh the drainage status");
-            }
-        }
-        if is_full_round {
-            last_full_round = Instant::now();
-        }
+pub(crate) fn start_drainage_job(host: &Arc<Host>, jobs: &Jobs) {
+    let host = host.clone();
+    let create = {
+        let host = host.clone();
+        move || DrainageJob { host: host.clone() }
+    };
+    let slots = Arc::new(Semaphore::new(CONCURRENT_REFRESHES_MAX));
+    jobs.spawn_keyed(create, move |id| DrainageTask {
+        host: host.clone(),
+        slots: slots.clone(),
+        id: id.clone(),
+        last_full_refresh: Instant::now(),
+        refreshed: BTreeSet::new(),
+    });
+}
+
+impl KeyedJob for DrainageJob {
+    type Key = NamespaceId;
+
+    const NAME: &'static str = "drainage-refresh";
+    const PLACEMENT: Placement<NamespaceId> = Placement::ByKey(NamespaceId::to_string);
+
+    async fn keys(&mut self, _: &Run) -> Option<Vec<NamespaceId>> {
+        let all = self.host.registry.all().into_iter();
+        let draining = all.filter(|namespace| {
+            !deployments_with_old_versions(namespace).is_empty()
+                && is_writable(&self.host, namespace)
+        });
+        Some(draining.map(|namespace| namespace.id.clone()).collect())
+    }
+
+    fn next_listing(&self) -> Next {
+        let interval = self.host.settings.get(&limits::DRAINAGE_REFRESH);
+        Next::WhenWokenOrAfter(interval.min(SCAN_INTERVAL))
     }
 }
 
-/// The ring assigns each namespace to one frontend of its active cluster.
-fn is_responsible(host: &Host, namespace: &Namespace) -> bool {
-    let ring = host.membership.ring(Role::Frontend);
-    let owner = ring.owner(namespace.id.as_str());
-    owner.is_some_and(|owner| host.membership.is_me(owner))
-        && !namespace.is_deleted()
-        && store::check_writable(host, namespace).is_ok()
+impl KeyTask for DrainageTask {
+    async fn round(&mut self, run: &Run) -> Next {
+        let namespace = self.host.registry.by_id(&self.id);
+        if let Some(namespace) = namespace.filter(|namespace| is_writable(&self.host, namespace))
+            && let Err(error) = self.refresh(&namespace).await
+        {
+            run.failed(error.message());
+        }
+        // Each listing starts a round.
+        Next::WhenWoken
+    }
+}
+
+impl DrainageTask {
+    async fn refresh(&mut self, namespace: &Arc<Namespace>) -> Result<(), Status> {
+        let interval = self.host.settings.get(&limits::DRAINAGE_REFRESH);
+        let is_full = interval <= self.last_full_refresh.elapsed();
+        let ended = ended_grace_periods(&self.host, namespace);
+        let names = if is_full {
+            deployments_with_old_versions(namespace)
+        } else {
+            let just_ended = ended.difference(&self.refreshed);
+            just_ended.map(|period| period.deployment.clone()).collect()
+        };
+        let _slot = self.slots.acquire().await;
+        refresh_all(&self.host, namespace, names).await?;
+        self.refreshed = ended;
+        if is_full {
+            self.last_full_refresh = Instant::now();
+        }
+        Ok(())
+    }
+}
+
+fn is_writable(host: &Host, namespace: &Namespace) -> bool {
+    !namespace.is_deleted() && store::check_writable(host, namespace).is_ok()
 }
 
 fn deployments_with_old_versions(namespace: &Namespace) -> BTreeSet<String> {
@@ -84,7 +138,6 @@ fn ended_grace_periods(host: &Host, namespace: &Namespace) -> BTreeSet<GracePeri
             .versions()
             .filter(|version| check.covers(*version));
         periods.extend(versions.map(|version| GracePeriod {
-            namespace: namespace.id.clone(),
             deployment: deployment.name.to_owned(),
             began_nanos: version.state.drainage_changed_time,
         }));
