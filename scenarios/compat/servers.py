@@ -86,6 +86,14 @@ def meridian() -> str:
     return binary
 
 
+def settings_file(settings: dict, port: int, constrained: dict[str, list[dict]] | None = None) -> Path:
+    """Writes the dynamic configuration of the server on `port`, and returns its path."""
+    file = CACHE / f"settings-{port}.yaml"
+    CACHE.mkdir(parents=True, exist_ok=True)
+    file.write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()} | (constrained or {})))
+    return file
+
+
 def command(server: str, settings: dict, port: int, constrained: dict[str, list[dict]] | None = None) -> list[str]:
     """How one cluster of "temporal" or "meridian" is started, which keeps nothing.
 
@@ -97,9 +105,7 @@ def command(server: str, settings: dict, port: int, constrained: dict[str, list[
         settings = {"history.transferProcessorUpdateAckInterval": "1s"} | settings
         # The cases poll deployments more than 50 times a second, and use a Nexus endpoint as soon as it exists.
         settings = {"frontend.globalNamespaceWorkerDeploymentReadRPS": 1000, "system.forceNexusEndpointRefreshOnRead": True} | settings
-    file = CACHE / f"settings-{port}.yaml"
-    CACHE.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()} | (constrained or {})))
+    file = settings_file(settings, port, constrained)
     if server == "temporal":
         return [temporal_server(), "-port", str(port), "-settings", str(file)]
     return [meridian(), "up", "--clusters", "1", "--ephemeral", "--settings", str(file), "--port-base", str(port)]

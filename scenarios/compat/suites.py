@@ -14,10 +14,11 @@ import tomllib
 from pathlib import Path
 from xml.etree import ElementTree
 
+from scenarios.compat import armed_pair
 from scenarios.compat import omes
 from scenarios.compat import sdk_core
 from scenarios.compat import servers
-from scenarios.harness.process import listening
+from scenarios.harness.process import listening, output_of, require_running, run
 from scenarios.python.program import run_and_exit
 from scenarios.compat.servers import CACHE, HERE, ROOT
 
@@ -54,14 +55,22 @@ PACKAGED = {"rust": sdk_core, "go": omes}
 @contextlib.contextmanager
 def serving(server: str, arguments: argparse.Namespace, log: Path):
     """A server as the SDKs' suites expect theirs; gives its address."""
-    settings = PLAN["settings"] | {key: json.loads(value) for key, value in (told.split("=", 1) for told in arguments.set)}
+    settings = PLAN["settings"] | PLAN["suite_settings"].get(arguments.name, {})
+    settings |= {key: json.loads(value) for key, value in (told.split("=", 1) for told in arguments.set)}
     attributes = dict(told.split("=", 1) for told in arguments.attribute) or PLAN["search_attributes"]
     if arguments.suite == "go":
         attributes = attributes | omes.ATTRIBUTES
     address = f"127.0.0.1:{arguments.port}"
-    with listening(servers.command(server, settings, arguments.port), log, arguments.port):
+    if server == "meridian" and arguments.armed_pair:
+        running = armed_pair.armed_pair(settings, arguments.port, log)
+    else:
+        running = listening(servers.command(server, settings, arguments.port), log, arguments.port)
+    with running as process:
         asyncio.run(servers.with_namespace(address, arguments.namespace, attributes))
         yield address
+        if process:
+            # If the server has exited, the later tests failed for that reason alone.
+            require_running(process, log)
 
 
 def outcomes_on(server: str, arguments: argparse.Namespace) -> Outcomes:
@@ -120,6 +129,7 @@ def write_table() -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="cargo xtask compat", description=__doc__)
     parser.add_argument("--on", choices=["temporal", "meridian"], help="this server alone; of the other the last result counts")
+    parser.add_argument("--armed-pair", action="store_true", help="run Meridian as two clusters with automatic failover, behind their gateway")
     parser.add_argument("--check", action="store_true", help="write neither results nor table")
     parser.add_argument("--table", action="store_true", help="run nothing; make the table of the last results")
     parser.add_argument("--suite", choices=PACKAGED, help="what is run without a command; by default the tests of the Rust SDK")
@@ -137,6 +147,8 @@ def main() -> None:
         parser.error("--name and a command go together")
     if arguments.suite and arguments.command:
         parser.error("--suite or a command, not both")
+    if arguments.armed_pair and arguments.namespace != armed_pair.NAMESPACE:
+        parser.error(f"--armed-pair arms only the namespace {armed_pair.NAMESPACE}")
     if not arguments.command:
         arguments.suite = arguments.suite or "rust"
         arguments.name = PACKAGED[arguments.suite].NAME
@@ -149,6 +161,9 @@ def main() -> None:
         servers.lacks(not any(outcomes.values()), "a suite of which some test passes")
         failed = sorted(test for test, passed in outcomes.items() if not passed)
         sides[server] = {"day": str(datetime.date.today()), "run": len(outcomes), "failed": failed}
+        if server == "meridian":
+            release = output_of(run(servers.meridian(), "--version")).split()[1]
+            sides[server] |= {"release": release, "armed_pair": arguments.armed_pair}
         print(f"{len(outcomes) - len(failed)} of {len(outcomes)} passed", flush=True)
     result = (json.loads(file.read_text()) if file.exists() else {"suite": arguments.name}) | sides
     if not arguments.check:
