@@ -3,6 +3,7 @@
 mod automatic;
 mod clients;
 mod collection;
+mod job_failures;
 mod many;
 mod operations;
 mod pause;
