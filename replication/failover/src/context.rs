@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_audit::{Actor, Proof};
+use cluster_audit::{Actor, AuditLog, Proof};
 use cluster_membership::Membership;
 use cluster_probe::Probe;
 use cluster_rpc::origin;
 use futures::future::BoxFuture;
-use namespaces::Namespace;
+use namespaces::{Namespace, Registry};
 use proto_failover::meridian::failover::v1::{CertificateFacts, CheckResult};
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
+use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::{ledger::LedgerStore, remotes::Remotes};
 use replication_witness::Witness;
 use schema_store::{queue::QueueStore, record::RecordStore};
@@ -17,16 +18,9 @@ use tokio::sync::watch;
 use tonic::{Extensions, Request, Status, metadata::MetadataMap};
 
 use crate::{
-    automatic::deps::AutomaticDeps,
-    error::FailoverError,
-    extension::{Extension, ExtensionDeps},
-    local::LocalCluster,
-    monitor::Monitor,
-    peer,
-    plan::store::PlanStore,
-    preflight::polled_queues::PolledQueues,
-    settings::WORKERS_FOLLOW,
-    watermark::WatermarkStore,
+    access::Access, automatic::deps::AutomaticDeps, error::FailoverError, local::LocalCluster,
+    monitor::Monitor, operation::log::OperationLog, peer, plan::store::PlanStore,
+    preflight::polled_queues::PolledQueues, watermark::WatermarkStore,
 };
 
 /// A preflight check that the target cluster runs on itself. Returns `None` if it does not apply to
@@ -40,8 +34,16 @@ pub type ArchivalFailures = watch::Receiver<BTreeMap<NamespaceId, String>>;
 
 /// The dependencies of the failover service.
 pub struct FailoverDeps {
-    /// Compares runs and switches over, in this cluster or by forwarding.
-    pub extension: Arc<Extension>,
+    /// This cluster's namespaces and shards, and its connections.
+    pub cluster: LocalCluster,
+    /// The cached namespaces.
+    pub registry: Registry,
+    /// The records of switchovers and forced failovers.
+    pub operations: OperationLog,
+    /// Records who moved a namespace.
+    pub audit: AuditLog,
+    /// Compares runs and switches over with a caller's credentials, here or in the active cluster.
+    pub replication: Arc<dyn ReplicationExtensionService>,
     /// The store of the dead-letter queues.
     pub queues: Arc<dyn QueueStore>,
     /// The entries of the ledger.
@@ -84,38 +86,32 @@ pub(crate) struct MoveContext {
 }
 
 impl FailoverDeps {
-    pub(crate) fn workers_follow(&self, namespace: &Namespace) -> bool {
-        let settings = &self.cluster().settings;
-        settings.get_for_namespace(&WORKERS_FOLLOW, namespace.name.as_str())
-    }
-
-    pub(crate) fn services(&self) -> &ExtensionDeps {
-        &self.extension.0
-    }
-
-    pub(crate) fn cluster(&self) -> &LocalCluster {
-        &self.services().cluster
+    pub(crate) fn access(&self) -> Access<'_> {
+        Access {
+            registry: &self.registry,
+            clusters: &self.cluster.clusters,
+        }
     }
 
     /// Returns the part that automatic failover needs.
     pub(crate) fn automatic(&self) -> AutomaticDeps {
         AutomaticDeps {
-            cluster: self.cluster().clone(),
-            registry: self.services().registry.clone(),
+            cluster: self.cluster.clone(),
+            registry: self.registry.clone(),
             probe: self.probe.clone(),
             witness: self.witness.clone(),
             records: self.records.clone(),
-            operations: self.services().operations.clone(),
-            audit: self.services().audit.clone(),
+            operations: self.operations.clone(),
+            audit: self.audit.clone(),
         }
     }
 
     pub(crate) fn is_here(&self, cluster: &ClusterName) -> bool {
-        *cluster == self.cluster().clusters.current_name()
+        *cluster == self.cluster.clusters.current_name()
     }
 
     pub(crate) fn now(&self) -> Timestamp {
-        Timestamp::from_nanos(self.cluster().env.clock.now_nanos())
+        Timestamp::from_nanos(self.cluster.env.clock.now_nanos())
     }
 }
 
@@ -156,7 +152,7 @@ impl MoveContext {
         target: &str,
         actor: &Actor,
     ) -> Result<Self, FailoverError> {
-        let token = deps.cluster().remotes.token();
+        let token = deps.cluster.remotes.token();
         let mut metadata = token.map_err(|error| FailoverError::Token(error.message().into()))?;
         origin::tell(actor, &mut metadata);
         let request = Request::from_parts(metadata, Extensions::new(), ());
@@ -187,11 +183,11 @@ impl MoveContext {
     }
 
     pub fn remotes(&self) -> &Remotes {
-        &self.deps.cluster().remotes
+        &self.deps.cluster.remotes
     }
 
     pub fn monitor(&self) -> &Monitor {
-        &self.deps.cluster().monitor
+        &self.deps.cluster.monitor
     }
 
     /// See [`Monitor::unless_stalled`].
@@ -215,11 +211,11 @@ impl MoveContext {
     pub fn calls_as_cluster(&self) -> bool {
         let is_certificate_only = self.actor().proof == Proof::Certificate
             && !self.metadata.contains_key("authorization");
-        let source = self.deps.cluster().clusters.get(self.source());
+        let source = self.deps.cluster.clusters.get(self.source());
         self.is_for_plan
             || is_certificate_only
                 && self.is_here(&self.target)
-                && !self.deps.extension.is_from_other_cluster(&self.request(()))
+                && !self.deps.access().is_from_other_cluster(&self.request(()))
                 && source.is_some_and(|source| peer::has_service(source.release.as_ref()))
     }
 

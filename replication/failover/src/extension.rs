@@ -6,11 +6,7 @@ use std::sync::Arc;
 
 use cluster_audit::{Action, Actor, AuditLog, Begun};
 use cluster_membership::Roster;
-use cluster_rpc::{
-    INTERNAL_MESSAGE_BYTES_MAX,
-    guard::{AuthenticatedPeer, check_speaks_for},
-    origin, status,
-};
+use cluster_rpc::{guard::check_speaks_for, origin, status};
 use cluster_runtime::task::{TaskKind, Tasks};
 use namespaces::{Namespace, Registry, replication_pause};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, ShardId};
@@ -18,10 +14,7 @@ use proto_messages::{temporal::api::workflowservice::v1::DescribeNamespaceReques
 use proto_replication::meridian::replication::v1::*;
 use proto_services::{
     WARNING_HEADER,
-    meridian::replication::v1::{
-        replication_extension_service_client::ReplicationExtensionServiceClient,
-        replication_extension_service_server::ReplicationExtensionService,
-    },
+    meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService,
 };
 use replication_peer::{remotes, replaced::ReplacedCopies, tally};
 use replication_verify::{
@@ -36,9 +29,8 @@ use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
-use crate::{local::LocalCluster, operation::log::OperationLog};
+use crate::{access::Access, local::LocalCluster, operation::log::OperationLog};
 
-mod access;
 mod changed_namespaces;
 mod comparison;
 mod forwarded;
@@ -80,7 +72,7 @@ pub struct ExtensionDeps {
 }
 
 /// Serves the extension.
-pub struct Extension(pub(crate) ExtensionDeps);
+pub struct Extension(ExtensionDeps);
 
 impl Extension {
     /// Over the shards of this cluster.
@@ -102,16 +94,16 @@ impl Extension {
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
-    pub(crate) fn is_from_other_cluster<T>(&self, request: &Request<T>) -> bool {
-        let peer = request.extensions().get::<AuthenticatedPeer>();
-        let clusters = &self.0.cluster.clusters;
-        let other = peer.and_then(|peer| clusters.other_named(|name| peer.speaks_for(name)));
-        other.is_some()
+    fn access(&self) -> Access<'_> {
+        Access {
+            registry: &self.0.registry,
+            clusters: &self.0.cluster.clusters,
+        }
     }
 
     /// Tells what operators should know; other clusters have nothing to do with it.
     fn warn<T>(&self, request: &Request<T>, told: &mut MetadataMap) {
-        if !self.is_from_other_cluster(request) {
+        if !self.access().is_from_other_cluster(request) {
             add_warnings(told, (self.0.warnings)());
         }
     }
@@ -134,18 +126,6 @@ impl Extension {
     async fn begin(&self, actor: &Actor, action: Action) -> Result<Begun, Status> {
         let begun = self.0.audit.begin(actor, action).await;
         begun.map_err(|error| status::unavailable(error.to_string()))
-    }
-
-    /// A client for forwarded calls. The other cluster authorizes the caller's token, or else this
-    /// cluster's certificate.
-    pub(crate) fn client(
-        &self,
-        cluster: &ClusterName,
-    ) -> Result<ReplicationExtensionServiceClient, Status> {
-        let remotes = &self.0.cluster.remotes;
-        let channel = remotes.channel_to(cluster)?;
-        let client = ReplicationExtensionServiceClient::new(channel).peer(&remotes.label(cluster));
-        Ok(client.max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX))
     }
 
     /// Relays a response stream of `cluster`, and names the cluster if the connection fails.
@@ -202,18 +182,21 @@ impl ReplicationExtensionService for Extension {
         request: Request<ListUnreplicatedRequest>,
     ) -> Result<Response<BoxStream<ListUnreplicatedResponse>>, Status> {
         let namespace = self
+            .access()
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
         let receiver = std::slice::from_ref(&request.get_ref().remote_cluster);
         forwarded::check_own_link(&request, "ListUnreplicated", receiver).await?;
         // The empty id selects all namespaces, including those that a cluster does not share.
-        if namespace.is_none() && self.is_from_other_cluster(&request) {
+        if namespace.is_none() && self.access().is_from_other_cluster(&request) {
             return Err(status::namespace_not_found(&request.get_ref().namespace_id));
         }
         let active = self.elsewhere(&request, namespace);
         if let Some(active) = active.filter(|_| !request.get_ref().here) {
             let answer = self
-                .client(&active)?
+                .0
+                .cluster
+                .forwarding_client(&active)?
                 .list_unreplicated(passed_on(request))
                 .await?;
             return Ok(Response::new(self.relay(&active, answer.into_inner())));
@@ -256,7 +239,8 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetHistoryDigestsRequest>,
     ) -> Result<Response<GetHistoryDigestsResponse>, Status> {
-        self.of_id(&request, &request.get_ref().namespace_id)
+        self.access()
+            .of_id(&request, &request.get_ref().namespace_id)
             .await?;
         let request = request.into_inner();
         let shards = &self.0.cluster.shards;
@@ -285,6 +269,7 @@ impl ReplicationExtensionService for Extension {
         request: Request<CompareRunsRequest>,
     ) -> Result<Response<CompareRunsResponse>, Status> {
         let namespace = self
+            .access()
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
         let here = self.0.cluster.clusters.current_name();
@@ -346,7 +331,12 @@ impl ReplicationExtensionService for Extension {
     ) -> Result<Response<DiscardUnconfirmedResponse>, Status> {
         let message = request.get_ref();
         check_speaks_for(request.extensions(), &message.cluster_name)?;
-        if self.of_id(&request, &message.namespace_id).await?.is_none() {
+        if self
+            .access()
+            .of_id(&request, &message.namespace_id)
+            .await?
+            .is_none()
+        {
             return Err(status::namespace_not_found(&message.namespace_id));
         }
         let shards = &self.0.cluster.shards;
@@ -374,10 +364,10 @@ impl ReplicationExtensionService for Extension {
     ) -> Result<Response<BoxStream<CheckCompletenessResponse>>, Status> {
         Self::check_may_compare(&request).await?;
         let name = NamespaceName::new(&request.get_ref().namespace);
-        let namespace = self.named(&request, name.as_str()).await?;
+        let namespace = self.access().named(&request, name.as_str()).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(name.as_str()))?;
         if let Some(other) = self.compared_by(&request, &namespace)? {
-            let mut client = self.client(&other)?;
+            let mut client = self.0.cluster.forwarding_client(&other)?;
             let answer = client.check_completeness(passed_on(request)).await?;
             return Ok(Response::new(self.relay(&other, answer.into_inner())));
         }
@@ -415,7 +405,10 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetNamespaceViewRequest>,
     ) -> Result<Response<GetNamespaceViewResponse>, Status> {
-        let namespace = self.named(&request, &request.get_ref().namespace).await?;
+        let namespace = self
+            .access()
+            .named(&request, &request.get_ref().namespace)
+            .await?;
         let request = request.into_inner();
         let cluster = ClusterName::new(&request.cluster);
         let deps = &self.0.cluster;
@@ -480,6 +473,7 @@ impl ReplicationExtensionService for Extension {
         request: Request<GetHandoffRequest>,
     ) -> Result<Response<GetHandoffResponse>, Status> {
         let namespace = self
+            .access()
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
         let id = NamespaceId::new(request.into_inner().namespace_id);

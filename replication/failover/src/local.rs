@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use cluster_rpc::ReplicationClient;
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, ReplicationClient};
 use cluster_runtime::{Env, Settings};
 use namespaces::{Clusters, Manager};
+use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::{
     GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
 };
+use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use replication_verify::results::VerificationStore;
 use tokio::time::{Instant, sleep};
+use tonic::Status;
 
 use crate::monitor::Monitor;
 
@@ -41,6 +44,18 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
+    /// A client for forwarded calls. The other cluster authorizes the caller's token, or else this
+    /// cluster's certificate.
+    pub(crate) fn forwarding_client(
+        &self,
+        cluster: &ClusterName,
+    ) -> Result<ReplicationExtensionServiceClient, Status> {
+        let channel = self.remotes.channel_to(cluster)?;
+        let client = ReplicationExtensionServiceClient::new(channel);
+        let client = client.peer(&self.remotes.label(cluster));
+        Ok(client.max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX))
+    }
+
     /// Reads the state of the streams that start here, and waits briefly for a missing one.
     ///
     /// A frontend closes each connection after some minutes, and its streams return within a few

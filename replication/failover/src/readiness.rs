@@ -8,11 +8,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::join_all;
 use namespaces::{Namespace, SYSTEM_NAMESPACE};
 use proto_failover::meridian::failover::v1::{
-    ClusterStatus, HostStatus, LossForecast, NamespaceSurvey, Readiness, ReadinessState,
-    SurveyClusterRequest, Verdict,
+    ClusterStatus, HostStatus, NamespaceSurvey, Readiness, ReadinessState, SurveyClusterRequest,
+    Verdict,
 };
 use proto_ids::ClusterName;
-use proto_messages::time;
 use replication_peer::remotes;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -24,7 +23,7 @@ use crate::{
     preflight::{
         checks,
         durability::is_guaranteed_by_both,
-        evidence::{Evidence, Side, StoredResults, Streams},
+        evidence::{Evidence, Missing, Observation},
         gather::CALL_TIMEOUT,
     },
 };
@@ -73,9 +72,9 @@ pub(crate) async fn assess(
     only: Option<Arc<Namespace>>,
     limit: TimeLimit,
 ) -> Assessment {
-    let here = deps.cluster().clusters.current_name();
+    let here = deps.cluster.clusters.current_name();
     let id = only.as_ref().map(|n| n.id.to_string()).unwrap_or_default();
-    let mut namespaces = only.map_or_else(|| deps.services().registry.all(), |one| vec![one]);
+    let mut namespaces = only.map_or_else(|| deps.registry.all(), |one| vec![one]);
     namespaces.retain(|n| !n.is_deleted() && n.name.as_str() != SYSTEM_NAMESPACE);
     namespaces.retain(|n| !n.is_replicated() || n.lives_in(&here));
     namespaces.sort_by(|a, b| a.name.cmp(&b.name));
@@ -114,7 +113,9 @@ fn judge(deps: &FailoverDeps, namespace: Arc<Namespace>, surveyed: &[Surveyed]) 
     let mut is_guaranteed = false;
     if let Some(active) = active.first() {
         for standby in standbys {
-            let evidence = evidence(deps, &namespace, active, standby);
+            let source = active.observation(&namespace, &standby.name);
+            let target = standby.observation(&namespace, &active.name);
+            let evidence = Evidence::new(&deps.cluster, &namespace, source, target);
             is_guaranteed |= is_guaranteed_by_both(&evidence);
             verdicts.extend(checks::report(&evidence, false).readiness);
         }
@@ -135,7 +136,7 @@ async fn call(
     limit: TimeLimit,
 ) -> Surveyed {
     let began = Instant::now();
-    let reach = deps.cluster().monitor.reach(cluster);
+    let reach = deps.cluster.monitor.reach(cluster);
     let probe = match limit {
         TimeLimit::PerCall => reach.await,
         TimeLimit::Total(limit) => peer::within(limit, cluster, reach).await,
@@ -143,7 +144,7 @@ async fn call(
     let before = deps.now().millis();
     let survey = async {
         let release = &probe.as_ref().map_err(Status::clone)?.release;
-        let here = deps.cluster().clusters.current_name();
+        let here = deps.cluster.clusters.current_name();
         if *cluster == here {
             return Ok(survey::take(deps, &here, namespace_id).await);
         }
@@ -158,7 +159,7 @@ async fn call(
             namespace_id: namespace_id.to_owned(),
             verdicts_only: false,
         });
-        let mut client = peer::client(&deps.cluster().remotes, cluster)?;
+        let mut client = peer::client(&deps.cluster.remotes, cluster)?;
         let response = peer::within(CALL_TIMEOUT, cluster, client.survey_cluster(request)).await?;
         Ok(response.into_inner())
     };
@@ -231,65 +232,32 @@ impl Surveyed {
         all.get(namespace.id.as_str()).ok_or_else(missing)
     }
 
-    fn side(&self, namespace: &Namespace) -> Side {
-        let facts = self
-            .of(namespace)
-            .map(|found| found.facts.clone().unwrap_or_default());
-        Side::new(self.name.clone(), self.probe.clone(), facts, self.call)
-    }
-}
-
-fn evidence(
-    deps: &FailoverDeps,
-    namespace: &Namespace,
-    active: &Surveyed,
-    standby: &Surveyed,
-) -> Evidence {
-    let (source, target) = (active.side(namespace), standby.side(namespace));
-    let unreported = |what| Status::unavailable(format!("{} did not report {what}", active.name));
-    let streams = active.of(namespace).and_then(|survey| {
-        let progress = survey
-            .standbys
-            .iter()
-            .find(|s| s.cluster == standby.name.as_str());
-        let progress = progress.ok_or_else(|| unreported("its replication streams"))?;
-        let connected = usize::try_from(progress.connected_shards).unwrap_or(0);
-        let known = deps.cluster().clusters.get(&active.name);
-        Ok(Streams {
-            shards: known.map_or(connected, |known| known.shard_count as usize),
-            connected,
-            lag: time::duration_from_proto(progress.lag.as_ref()),
-        })
-    });
-    let result = |from: &Surveyed, to: &Surveyed| {
-        let mut results = from.of(namespace).ok()?.verifications.iter();
-        results
-            .find(|result| result.to_cluster == to.name.as_str())
-            .cloned()
-    };
-    // A stored result outlives the streams that it rests on.
-    let forward = (streams.as_ref().map_err(Status::clone))
-        .and_then(|_| result(active, standby).ok_or_else(|| unreported("a verification result")));
-    let facts = target.facts.as_ref().ok();
-    Evidence {
-        namespace: namespace.name.clone(),
-        namespace_id: namespace.id.clone(),
-        failover_version: namespace.failover_version.get(),
-        time: deps.now(),
-        forecast: LossForecast {
-            window: facts.and_then(|facts| facts.window),
-            target_is_partial: standby.of(namespace).ok().map(|survey| survey.is_partial),
-            guarantee: facts.map(|f| f.guarantee.clone()).unwrap_or_default(),
-            ..Default::default()
-        },
-        workers_follow: deps.workers_follow(namespace),
-        stored: Some(StoredResults {
-            forward,
-            reverse: result(standby, active),
-        }),
-        source,
-        target,
-        streams,
+    /// What this cluster has reported about the namespace, and about its replication to `other`.
+    fn observation(&self, namespace: &Namespace, other: &ClusterName) -> Observation {
+        let survey = || self.of(namespace).map_err(Missing::from);
+        let unreported = |what| {
+            Missing::from(Status::unavailable(format!(
+                "{} did not report {what}",
+                self.name
+            )))
+        };
+        Observation {
+            name: self.name.clone(),
+            probe: self.probe.clone(),
+            facts: survey().and_then(|it| it.facts.clone().ok_or_else(|| unreported("its state"))),
+            call: self.call,
+            is_partial: survey().ok().map(|survey| survey.is_partial),
+            streams: survey().and_then(|survey| {
+                let mut all = survey.standbys.iter();
+                let found = all.find(|it| it.cluster == other.as_str()).cloned();
+                found.ok_or_else(|| unreported("its replication streams"))
+            }),
+            verification: survey().and_then(|survey| {
+                let mut all = survey.verifications.iter();
+                let found = all.find(|it| it.to_cluster == other.as_str()).cloned();
+                found.ok_or_else(|| unreported("a verification result"))
+            }),
+        }
     }
 }
 

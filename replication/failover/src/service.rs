@@ -11,7 +11,6 @@ use proto_failover::meridian::failover::v1::*;
 use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverService;
 use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::SwitchoverProgress;
-use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::{dlq::unavailable, ledger, remotes};
 use tonic::{Request, Response, Status, codegen::BoxStream};
 
@@ -27,7 +26,7 @@ use crate::{
     },
     peer, plan,
     preflight::{checks, facts, gather, stock_failover},
-    readiness::{self, metrics::ReadinessMetrics},
+    readiness::{self, metrics::ReadinessMetrics, survey::Progress},
     retention::{self, RetentionDeps},
     status::{WAIT_DEFAULT, WAIT_MAX},
     watermark::source,
@@ -47,26 +46,25 @@ impl Failovers {
     /// Creates the service, and starts its jobs.
     pub fn start(deps: FailoverDeps, metrics: Metrics, jobs: &Jobs) -> Arc<Self> {
         let deps = Arc::new(deps);
-        let services = deps.services();
-        let cluster = deps.cluster();
+        let cluster = &deps.cluster;
         cluster.monitor.start_polling(jobs);
         let unrecorded = UnrecordedDeps {
-            operations: services.operations.clone(),
+            operations: deps.operations.clone(),
             watermarks: deps.watermarks.clone(),
-            registry: services.registry.clone(),
+            registry: deps.registry.clone(),
             clusters: cluster.clusters.clone(),
         };
         unrecorded::start(unrecorded, jobs);
         let retention = RetentionDeps {
-            operations: services.operations.clone(),
+            operations: deps.operations.clone(),
             ledger: deps.ledger.clone(),
             plans: deps.plans.clone(),
-            registry: services.registry.clone(),
+            registry: deps.registry.clone(),
             settings: cluster.settings.clone(),
             clock: cluster.env.clock.clone(),
         };
         retention::start(retention, jobs);
-        crate::durability::start(cluster.clone(), services.registry.clone(), jobs);
+        crate::durability::start(cluster.clone(), deps.registry.clone(), jobs);
         automatic::start(deps.automatic(), &metrics, jobs);
         plan::coordinator::start(deps.clone(), cluster.clusters.clone(), jobs);
         Arc::new(Self(deps))
@@ -74,8 +72,8 @@ impl Failovers {
 
     /// Starts the job that keeps the readiness metrics current.
     pub fn export_metrics(&self, metrics: &Metrics, jobs: &Jobs) {
-        let registry = self.0.services().registry.clone();
-        let clusters = self.0.cluster().clusters.clone();
+        let registry = self.0.registry.clone();
+        let clusters = self.0.cluster.clusters.clone();
         let job = ReadinessMetrics::new(self.0.clone(), registry, clusters, metrics);
         jobs.spawn(move || job.clone());
     }
@@ -168,7 +166,7 @@ impl FailoverService for Failovers {
         for readiness in &mut namespaces {
             warnings.add_to(readiness);
         }
-        let cluster = self.0.cluster().clusters.current_name().to_string();
+        let cluster = self.0.cluster.clusters.current_name().to_string();
         Ok(Response::new(GetReadinessResponse {
             cluster,
             namespaces,
@@ -224,7 +222,7 @@ impl FailoverService for Failovers {
         &self,
         request: Request<GetOperationRequest>,
     ) -> Result<Response<GetOperationResponse>, Status> {
-        let (message, log) = (request.get_ref(), &self.0.services().operations);
+        let (message, log) = (request.get_ref(), &self.0.operations);
         let namespace = self.namespace(&request, &message.namespace).await?;
         let known_steps = message
             .wait_after_steps
@@ -240,7 +238,7 @@ impl FailoverService for Failovers {
         &self,
         request: Request<ListOperationsRequest>,
     ) -> Result<Response<ListOperationsResponse>, Status> {
-        let (message, log) = (request.get_ref(), &self.0.services().operations);
+        let (message, log) = (request.get_ref(), &self.0.operations);
         let namespace = self.namespace(&request, &message.namespace).await?;
         let size = match usize::try_from(message.page_size) {
             Ok(size @ 1..PAGE_SIZE_MAX) => size,
@@ -262,7 +260,7 @@ impl FailoverService for Failovers {
         let message = request.get_ref();
         let namespace = self.namespace(&request, &message.namespace).await?;
         if let Some(cluster) = self.other_cluster(&request, &namespace)? {
-            let mut client = peer::client(&self.0.cluster().remotes, &cluster)?;
+            let mut client = peer::client(&self.0.cluster.remotes, &cluster)?;
             let call = client.get_cluster_facts(remotes::request(message.clone()));
             return peer::within(FACTS_TIMEOUT, &cluster, call).await;
         }
@@ -300,7 +298,7 @@ impl FailoverService for Failovers {
         };
         self.shared_namespace(&request, &operation.namespace_id, &operation.coordinator)
             .await?;
-        let log = &self.0.services().operations;
+        let log = &self.0.operations;
         log.store.insert(operation).await?;
         log.track(operation).await.map_err(unavailable)?;
         Ok(Response::new(CopyOperationResponse {}))
@@ -379,9 +377,11 @@ impl FailoverService for Failovers {
             .shared_namespace(&request, &message.namespace_id, &message.cluster_name)
             .await?;
         let target = ClusterName::new(&message.cluster_name);
-        Ok(Response::new(
-            gather::own_streams(&self.0, &namespace, &target).await,
-        ))
+        let progress = Progress::to(&self.0.cluster, &namespace, &target).await;
+        Ok(Response::new(GetStreamsResponse {
+            connected_shards: progress.connected_shards,
+            lag: progress.lag,
+        }))
     }
 
     /// This grants no new power: a cluster can already make itself active in a namespace it shares.
@@ -396,7 +396,7 @@ impl FailoverService for Failovers {
         let cached = self
             .shared_namespace(&request, &message.namespace_id, &switchover.to_cluster)
             .await?;
-        let (own, expected) = (self.0.cluster(), message.source_version);
+        let (own, expected) = (&self.0.cluster, message.source_version);
         let stored = own
             .manager
             .get_by_id(&cached.id)
@@ -415,7 +415,7 @@ impl FailoverService for Failovers {
         request
             .metadata_mut()
             .insert(SOURCE_VERSION_HEADER, expected.into());
-        self.0.extension.switchover(request).await
+        self.0.replication.switchover(request).await
     }
 
     async fn copy_ledger_entries(

@@ -42,10 +42,10 @@ pub(crate) async fn report(
     only: Option<Arc<Namespace>>,
     limit: Duration,
 ) -> GetStatusResponse {
-    let here = deps.cluster().clusters.current_name();
+    let here = deps.cluster.clusters.current_name();
     let mut stored = only
         .clone()
-        .map_or_else(|| deps.services().registry.all(), |one| vec![one]);
+        .map_or_else(|| deps.registry.all(), |one| vec![one]);
     stored.retain(|namespace| !namespace.is_deleted());
     let global = Vec::from_iter(stored.iter().filter(|n| n.is_global).cloned());
     stored.retain(|namespace| namespace.lives_in(&here));
@@ -114,7 +114,7 @@ fn with_own_observations(
     deps: &FailoverDeps,
     mut clusters: Vec<ClusterStatus>,
 ) -> Vec<ClusterStatus> {
-    let here = deps.cluster().clusters.current_name();
+    let here = deps.cluster.clusters.current_name();
     let surveyed = clusters
         .iter()
         .find(|cluster| cluster.name == here.as_str());
@@ -123,7 +123,7 @@ fn with_own_observations(
     for peer in clusters.iter_mut().filter(|peer| peer.serving.is_none()) {
         // An earlier report can explain the silence, but cannot show that the peer still serves.
         peer.serving = deps
-            .cluster()
+            .cluster
             .monitor
             .observed_services(&ClusterName::new(&peer.name))
             .filter(|report| report.state() != ServingState::Serving);
@@ -158,7 +158,7 @@ async fn last_operation(
     namespaces: &[Arc<Namespace>],
     limit: Duration,
 ) -> LastOperation {
-    let store = &deps.services().operations.store;
+    let store = &deps.operations.store;
     let reads = Vec::from_iter(
         namespaces
             .iter()

@@ -130,7 +130,14 @@ impl FailoverState {
                 limit
             )
         }));
-        let deps = self.deps(context, membership, extension, archival_failures, &jobs);
+        let deps = self.deps(
+            context,
+            membership,
+            shards,
+            extension,
+            archival_failures,
+            &jobs,
+        );
         let service = Failovers::start(deps, context.metrics.clone(), &jobs);
         self.service.get_or_init(|| Arc::downgrade(&service));
         // Nothing scrapes a simulated cluster.
@@ -177,6 +184,7 @@ impl FailoverState {
         &self,
         context: &NodeContext,
         membership: &Membership,
+        shards: &ReplicationClient,
         extension: Arc<Extension>,
         archival_failures: ArchivalFailures,
         jobs: &Jobs,
@@ -184,7 +192,11 @@ impl FailoverState {
         let of_witness = WitnessCertificates::start(context, jobs);
         let certificates = context.certificates.in_use.clone();
         FailoverDeps {
-            extension,
+            cluster: self.local_cluster(context, shards),
+            registry: context.registry.clone(),
+            operations: self.operations.clone(),
+            audit: context.audit.clone(),
+            replication: extension,
             archival_failures,
             ledger: LedgerStore::new(context.store.record.clone()),
             plans: PlanStore::new(context.store.record.clone()),

@@ -27,7 +27,7 @@ impl Extension {
             };
             let is_shared = own.is_global
                 && own.lives_in(&caller)
-                && self.check_peer(&request, Some(&own)).is_ok();
+                && self.access().check_peer(&request, Some(&own)).is_ok();
             let is_same = own.failover_version.get() == known.failover_version
                 && own.config_version == known.config_version
                 && own.suspect_versions.is_empty();

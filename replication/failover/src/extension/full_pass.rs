@@ -44,7 +44,7 @@ impl Extension {
         request: Request<VerifyRequest>,
     ) -> Result<mpsc::Receiver<Result<VerifyProgress, Status>>, Status> {
         let name = request.get_ref().namespace.as_str();
-        let namespace = self.named(&request, name).await?;
+        let namespace = self.access().named(&request, name).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(name))?;
         let clusters = self.verified_against(&namespace);
         if clusters.is_empty() {
@@ -171,7 +171,7 @@ impl Extension {
         let silent = |_| Status::deadline_exceeded(format!("no response for {SILENCE_MAX:?}"));
         let relay = async {
             self.check_verifies(cluster)?;
-            let mut client = self.client(cluster)?;
+            let mut client = self.0.cluster.forwarding_client(cluster)?;
             let call = tokio::time::timeout(SILENCE_MAX, client.verify(passed_on(request)));
             let mut stream = call.await.map_err(silent)??.into_inner();
             while let Some(message) = tokio::time::timeout(SILENCE_MAX, stream.message())

@@ -14,7 +14,7 @@ impl Extension {
         request: &Request<T>,
         namespace: &Namespace,
     ) -> Result<(), Status> {
-        if self.is_from_other_cluster(request) {
+        if self.access().is_from_other_cluster(request) {
             return Err(not_for_clusters("CompareRuns"));
         }
         let Some(awaited) = &namespace.lacks_past_of else {

@@ -15,11 +15,11 @@ impl Extension {
         &self,
         request: Request<RepairRunRequest>,
     ) -> Result<RepairRunResponse, Status> {
-        if self.is_from_other_cluster(&request) {
+        if self.access().is_from_other_cluster(&request) {
             return Err(not_for_clusters("RepairRun"));
         }
         let id = request.get_ref().namespace_id.as_str();
-        let namespace = self.of_id(&request, id).await?;
+        let namespace = self.access().of_id(&request, id).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(id))?;
         let mut actor = origin::actor(request.metadata(), request.extensions());
         let request = RepairRunRequest {

@@ -81,10 +81,10 @@ impl Extension {
         rpc: &str,
         name: &str,
     ) -> Result<Arc<Namespace>, Status> {
-        if self.is_from_other_cluster(request) {
+        if self.access().is_from_other_cluster(request) {
             return Err(not_for_clusters(rpc));
         }
-        let namespace = self.named(request, name).await?;
+        let namespace = self.access().named(request, name).await?;
         namespace.ok_or_else(|| status::namespace_not_found(name))
     }
 }

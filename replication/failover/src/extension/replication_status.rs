@@ -60,7 +60,7 @@ impl Extension {
         // The clusters of a deleted namespace are no longer known.
         let is_shared = |id: &str| {
             let known = self.0.registry.by_id(&id.into());
-            known.is_some_and(|known| self.check_peer(request, Some(&known)).is_ok())
+            known.is_some_and(|known| self.access().check_peer(request, Some(&known)).is_ok())
         };
         status.namespaces.retain(|one| is_shared(&one.namespace_id));
         for shard in &mut status.shards {
@@ -81,7 +81,7 @@ impl Extension {
     /// Names only the namespaces that the caller may see.
     fn recovery(&self, request: &Request<GetReplicationStatusRequest>) -> Option<DatabaseRecovery> {
         let mut paused = self.0.registry.all();
-        paused.retain(|n| n.pause.is_on() && self.check_peer(request, Some(n)).is_ok());
+        paused.retain(|n| n.pause.is_on() && self.access().check_peer(request, Some(n)).is_ok());
         let own = self.0.cluster.clusters.current();
         own.recovery(paused.iter().map(AsRef::as_ref))
     }
@@ -98,7 +98,7 @@ impl Extension {
         let mut status = shards.get_shard_replication_status(status_request).await;
         status.namespaces.retain(|n| {
             let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
-            self.check_peer(request, known.as_deref()).is_ok()
+            self.access().check_peer(request, known.as_deref()).is_ok()
         });
         if request.metadata().contains_key(INCLUDE_WRITES_HEADER) {
             self.add_writes(request, &mut status.shards).await;
@@ -117,7 +117,7 @@ impl Extension {
             None
         });
         let LocalCluster { clusters, env, .. } = &self.0.cluster;
-        let hosts = match self.is_from_other_cluster(request) {
+        let hosts = match self.access().is_from_other_cluster(request) {
             true => Vec::new(),
             false => releases::of_hosts(&self.0.roster).await,
         };
@@ -155,7 +155,7 @@ impl Extension {
             };
             counted.writes.retain(|writes| {
                 let known = self.0.registry.by_id(&writes.namespace_id.as_str().into());
-                known.is_some_and(|known| self.check_peer(request, Some(&known)).is_ok())
+                known.is_some_and(|known| self.access().check_peer(request, Some(&known)).is_ok())
             });
             shard.writes = counted.writes;
             shard.buffered_events_known = counted.buffered_events_known;
@@ -165,7 +165,7 @@ impl Extension {
     /// Only operators receive these. A remote cluster must not make this one call third clusters.
     async fn peers(&self, request: &Request<GetReplicationStatusRequest>) -> Vec<PeerStatus> {
         let (remotes, options) = (&self.0.cluster.remotes, request.get_ref());
-        if self.is_from_other_cluster(request) {
+        if self.access().is_from_other_cluster(request) {
             return Vec::new();
         }
         if options.last_contact_only {
@@ -178,7 +178,12 @@ impl Extension {
         let outgoing = |cluster: ClusterName| {
             let request = passed_on(peers::outgoing_request(request, &here));
             async move {
-                let response = self.client(&cluster)?.get_replication_status(request).await;
+                let response = self
+                    .0
+                    .cluster
+                    .forwarding_client(&cluster)?
+                    .get_replication_status(request)
+                    .await;
                 response.map(tonic::Response::into_inner)
             }
         };

@@ -29,7 +29,7 @@ impl Extension {
         request: Request<SwitchoverRequest>,
     ) -> Result<BoxStream<SwitchoverProgress>, Status> {
         let (name, clusters) = (&request.get_ref().namespace, &self.0.cluster.clusters);
-        let namespace = self.named(&request, name).await?;
+        let namespace = self.access().named(&request, name).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(name))?;
         let source_version = request.metadata().get(SOURCE_VERSION_HEADER);
         let source_version = source_version.and_then(|v| v.to_str().ok()?.parse().ok());
@@ -42,7 +42,12 @@ impl Extension {
             && active != clusters.current_name()
             && !request.metadata().contains_key(PASSED_ON)
         {
-            let response = self.client(&active)?.switchover(passed_on(request)).await?;
+            let response = self
+                .0
+                .cluster
+                .forwarding_client(&active)?
+                .switchover(passed_on(request))
+                .await?;
             return Ok(self.relay(&active, response.into_inner()));
         }
         let mut actor = origin::actor(request.metadata(), request.extensions());

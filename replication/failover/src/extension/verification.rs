@@ -28,11 +28,11 @@ impl Extension {
         let mut namespaces = match name {
             "" => self.0.registry.all(),
             _ => {
-                let found = self.named(request, name).await?;
+                let found = self.access().named(request, name).await?;
                 vec![found.ok_or_else(|| status::namespace_not_found(name))?]
             }
         };
-        namespaces.retain(|namespace| self.check_peer(request, Some(namespace)).is_ok());
+        namespaces.retain(|namespace| self.access().check_peer(request, Some(namespace)).is_ok());
         let mut shared: BTreeMap<ClusterName, Vec<Arc<Namespace>>> = Default::default();
         for namespace in namespaces {
             for cluster in self.verified_against(&namespace) {
@@ -40,7 +40,7 @@ impl Extension {
             }
         }
         // A cluster must not make this one call further clusters.
-        let is_local = request.get_ref().local_only || self.is_from_other_cluster(request);
+        let is_local = request.get_ref().local_only || self.access().is_from_other_cluster(request);
         let (mut local, mut remote) = (Vec::new(), Vec::new());
         for (cluster, namespaces) in &shared {
             local.push(self.local_results(cluster, namespaces));
@@ -101,7 +101,8 @@ impl Extension {
         );
         let other = self.0.registry.by_name(&name.as_str().into());
         let is_conflict = other.is_some_and(|other| {
-            other.id.as_str() != id.as_str() && self.check_peer(request, Some(&*other)).is_ok()
+            other.id.as_str() != id.as_str()
+                && self.access().check_peer(request, Some(&*other)).is_ok()
         });
         Status::not_found(match is_conflict {
             true => format!(

@@ -42,7 +42,7 @@ pub(crate) async fn report(
             ..Default::default()
         });
     }
-    let (clusters, verifications) = (&deps.cluster().clusters, &deps.cluster().verifications);
+    let (clusters, verifications) = (&deps.cluster.clusters, &deps.cluster.verifications);
     let results = verifications.load(clusters, target).await?;
     let is_delivered = mutant::is(Mutant::LedgerCompleteEarly)
         || (results.is_complete_since_failover(namespace)
@@ -68,7 +68,7 @@ async fn is_drained(
     target: &ClusterName,
     dropped: Dropped,
 ) -> bool {
-    let shards = &deps.cluster().shards;
+    let shards = &deps.cluster.shards;
     let read = async || {
         let request = GetShardReplicationStatusRequest {
             remote_clusters: vec![target.to_string()],

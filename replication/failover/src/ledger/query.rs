@@ -19,7 +19,7 @@ pub(crate) async fn page(
     namespace: &Namespace,
     request: &GetLedgerRequest,
 ) -> Result<GetLedgerResponse, FailoverError> {
-    let (log, id) = (&deps.services().operations, namespace.id.as_str());
+    let (log, id) = (&deps.operations, namespace.id.as_str());
     let mut operations = match request.operation_id.as_str() {
         "" => log.store.list(id, None, OPERATIONS_MAX).await?,
         operation => vec![log.store.get(id, operation).await?],
@@ -57,7 +57,7 @@ pub(crate) async fn page(
 
 /// Explains that this cluster writes no entries, if its format level is too low.
 pub(crate) fn level_warning(deps: &FailoverDeps) -> Option<String> {
-    let clusters = &deps.cluster().clusters;
+    let clusters = &deps.cluster.clusters;
     let level = clusters.format_level();
     (level < FormatLevel::V4).then(|| {
         format!(
@@ -87,7 +87,7 @@ pub(crate) async fn accept(
     operation_id: &str,
     actor: &Actor,
 ) -> Result<LedgerCoverage, FailoverError> {
-    let (store, audit) = (&deps.services().operations.coverage, &deps.services().audit);
+    let (store, audit) = (&deps.operations.coverage, &deps.audit);
     let all = store.list(namespace.id.as_str()).await?;
     let Some(mut coverage) = all.into_iter().find(|c| c.operation_id == operation_id) else {
         return Err(FailoverError::Invalid(format!(

@@ -66,7 +66,7 @@ pub(crate) async fn run(
         failed_handover: None,
     };
     let mut row = NamespaceRow::new(
-        context.deps.cluster(),
+        &context.deps.cluster,
         context.namespace.clone(),
         context.target.clone(),
     );
@@ -128,7 +128,7 @@ impl RequestActions<'_> {
             ..
         } = self.context;
         let name = &namespace.name;
-        let recovery = deps.cluster().clusters.current().recovery([&**namespace]);
+        let recovery = deps.cluster.clusters.current().recovery([&**namespace]);
         let recovery = recovery
             .map(|r| format!(". {}", r.description))
             .unwrap_or_default();
@@ -199,10 +199,10 @@ impl RequestActions<'_> {
         }
         let mut conclusion = delegate::run(self.context, self.request, self.journal).await;
         if let Some(begun) = begun {
-            let audit = &deps.services().audit;
+            let audit = &deps.audit;
             if matches!(conclusion.outcome, Outcome::Done | Outcome::Open) {
                 let stored = deps
-                    .cluster()
+                    .cluster
                     .manager
                     .get_by_id(&self.context.namespace.id)
                     .await;
@@ -263,7 +263,7 @@ impl RequestActions<'_> {
             Some(_) => Activation::InSync,
             None => Activation::Requested,
         };
-        let audit = &self.context.deps.services().audit;
+        let audit = &self.context.deps.audit;
         let begun = self.begin_audit().await?;
         if let Err(error) = row.write(Change::Force(activation)).await {
             let cause = error.to_string();
@@ -307,13 +307,7 @@ impl RequestActions<'_> {
             target: namespace.name.to_string(),
             before: namespace.brief(),
         };
-        let begun = self
-            .context
-            .deps
-            .services()
-            .audit
-            .begin(&actor, action)
-            .await;
+        let begun = self.context.deps.audit.begin(&actor, action).await;
         begun.map_err(|error| Conclusion::interrupted(&Refusal::from(error).to_string()))
     }
 

@@ -23,7 +23,7 @@ pub(crate) async fn start(
     mut request: StartOperationRequest,
 ) -> Result<Operation, FailoverError> {
     validate(&request)?;
-    let log = context.deps.services().operations.clone();
+    let log = context.deps.operations.clone();
     let (namespace, actor) = (context.namespace.clone(), context.actor());
     if request.reason.is_empty() {
         request.reason.clone_from(&actor.why);
@@ -95,7 +95,7 @@ async fn repeat(
     id: &str,
     mut request: StartOperationRequest,
 ) -> Result<Operation, FailoverError> {
-    let log = &context.deps.services().operations;
+    let log = &context.deps.operations;
     let operation = log.get(context.namespace.id.as_str(), id, None).await?;
     let first = operation.request.clone().unwrap_or_default();
     request.reason.clone_from(&first.reason);

@@ -21,7 +21,7 @@ pub(crate) async fn create(
     request: CreatePlanRequest,
     actor: &Actor,
 ) -> Result<CreatePlanResponse, FailoverError> {
-    let registry = &deps.services().registry;
+    let registry = &deps.registry;
     registry.catch_up().await?;
     let steps =
         check_clusters(deps, &request).and_then(|()| selection::resolve(&request, registry.all()));
@@ -60,7 +60,7 @@ fn check_clusters(
     deps: &FailoverDeps,
     request: &CreatePlanRequest,
 ) -> Result<(), Vec<PlanProblem>> {
-    let clusters = &deps.cluster().clusters;
+    let clusters = &deps.cluster.clusters;
     let (here, source, target) = (
         clusters.current_name(),
         &request.source_cluster,
@@ -99,7 +99,7 @@ fn new_plan(
     steps: Vec<PlanStep>,
     actor: &Actor,
 ) -> Plan {
-    let id = new_id(deps.now(), deps.cluster().env.random.number());
+    let id = new_id(deps.now(), deps.cluster.env.random.number());
     let mut plan = Plan {
         name: if name.is_empty() {
             format!("plan-{id}")
@@ -107,7 +107,7 @@ fn new_plan(
             name
         },
         id,
-        coordinator: deps.cluster().clusters.current_name().to_string(),
+        coordinator: deps.cluster.clusters.current_name().to_string(),
         options: Some(options),
         state: PlanState::Created.into(),
         steps,
@@ -138,7 +138,7 @@ pub(crate) async fn update(
         if matches!(request.action(), PlanAction::Run | PlanAction::Resume) {
             deps.plans.activate(name, deps.now()).await?;
         }
-        deps.services().registry.catch_up().await?;
+        deps.registry.catch_up().await?;
         let plan = deps
             .plans
             .update(name, |plan| apply(deps, plan, request, actor))
@@ -226,10 +226,7 @@ fn start(plan: &mut Plan, actor: &Actor) {
 /// A namespace may move before the operator runs or retries its step. In the target, the step needs
 /// no version, and keeps the source for an undo.
 fn record_source(deps: &FailoverDeps, step: &mut PlanStep) {
-    if let Some(namespace) = deps
-        .services()
-        .registry
-        .by_id(&NamespaceId::new(&step.namespace_id))
+    if let Some(namespace) = deps.registry.by_id(&NamespaceId::new(&step.namespace_id))
         && namespace.active_cluster.as_str() != step.target_cluster
     {
         step.source_cluster = namespace.active_cluster.to_string();
@@ -304,10 +301,7 @@ fn version_after(deps: &FailoverDeps, step: &PlanStep) -> Option<i64> {
     if step.state() == PlanStepState::Moved {
         return Some(step.failover_version);
     }
-    let namespace = deps
-        .services()
-        .registry
-        .by_id(&NamespaceId::new(&step.namespace_id))?;
+    let namespace = deps.registry.by_id(&NamespaceId::new(&step.namespace_id))?;
     super::step::has_moved(step, &namespace).then(|| namespace.failover_version.get())
 }
 
@@ -318,7 +312,7 @@ async fn audited(
     name: &str,
     work: impl Future<Output = Result<Plan, FailoverError>>,
 ) -> Result<Plan, FailoverError> {
-    let audit = &deps.services().audit;
+    let audit = &deps.audit;
     let action = Action {
         what: what.to_owned(),
         target: format!("plan {name}"),

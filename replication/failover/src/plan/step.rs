@@ -118,7 +118,7 @@ impl StepRunner {
     async fn attempt(&mut self) -> Result<Attempt, FailoverError> {
         let is_move = self.step.state() == PlanStepState::Moving;
         let key = format!("plan/{}/{}", self.plan_id, self.step.attempts);
-        let store = &self.deps.services().operations.store;
+        let store = &self.deps.operations.store;
         if is_move && let Some(id) = store.id_of_key(&self.step.namespace_id, &key).await? {
             return Ok(match self.follow(&id).await? {
                 Attempt::Failed(_) => Attempt::Superseded,
@@ -162,20 +162,20 @@ impl StepRunner {
         let dry_run = self.dry_run.take();
         let checked = dry_run.as_ref().and_then(|checked| checked.request.clone());
         // `cluster evacuate` finds the record by the plan's id. A resumed plan can be refused again.
-        let unique = self.deps.cluster().env.random.uuid();
+        let unique = self.deps.cluster.env.random.uuid();
         let request = StartOperationRequest {
             dry_run: false,
             idempotency_key: format!("plan/{}/refusal/{unique}", self.plan_id),
             ..checked.unwrap_or_else(|| self.switchover())
         };
-        let log = &self.deps.services().operations;
+        let log = &self.deps.operations;
         log.record_refusal(&self.actor, &namespace, request, dry_run, cause)
             .await;
     }
 
     async fn namespace(&self) -> Result<Arc<Namespace>, FailoverError> {
         let id = NamespaceId::new(&self.step.namespace_id);
-        match self.deps.cluster().manager.get_by_id(&id).await? {
+        match self.deps.cluster.manager.get_by_id(&id).await? {
             namespace if namespace.is_deleted() => {
                 Err(Refusal::NamespaceNotFound(id.to_string()).into())
             }
@@ -252,7 +252,7 @@ impl StepRunner {
 
     /// Waits for an operation of this step, and records it.
     async fn follow(&mut self, id: &str) -> Result<Attempt, FailoverError> {
-        let log = &self.deps.services().operations;
+        let log = &self.deps.operations;
         let operation = loop {
             let operation = log
                 .get(&self.step.namespace_id, id, Some(usize::MAX))

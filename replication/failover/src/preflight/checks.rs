@@ -1,7 +1,7 @@
 //! The list of checks. Pure.
 
 use proto_failover::meridian::failover::v1::{
-    PreflightReport,
+    CheckResult, PreflightReport,
     Severity::{self, Blocker, Loss, Warning},
 };
 use proto_messages::time;
@@ -50,6 +50,13 @@ const CHECKS: &[(&str, Severity, Check)] = &[
     ("settings", Warning, deployment::settings),
     ("nexus-endpoints", Warning, deployment::nexus_endpoints),
 ];
+
+/// Runs one check. Returns `None` if it needs something that was not measured.
+pub(super) fn run(evidence: &Evidence, name: &str) -> Option<CheckResult> {
+    let (name, severity, check) = CHECKS.iter().find(|(known, ..)| *known == name)?;
+    let (Ok(finding) | Err(finding)) = check(evidence);
+    (finding.is_measured()).then(|| finding.into_result(name, *severity))
+}
 
 pub(crate) fn report(evidence: &Evidence, is_strict: bool) -> PreflightReport {
     let own = CHECKS.iter().map(|(name, severity, check)| {

@@ -1,20 +1,47 @@
-//! The input of the checks.
+//! The input of the checks. Readiness, preflight and a handover observe the clusters with different
+//! time limits, and [`Evidence::new`] builds the evidence from whatever they have observed.
 
 use std::time::Duration;
 
+use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
-    ClusterFacts, LossForecast, ServiceReport, ServingReport, ServingState,
+    ClusterFacts, LossForecast, ServiceReport, ServingReport, ServingState, StandbyProgress,
 };
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::time;
-use proto_replication::meridian::replication::v1::Verification;
+use proto_replication::meridian::replication::v1::{DatabaseRecovery, Verification};
 use tonic::Status;
 
 use super::finding::Finding;
-use crate::{monitor::Reached, peer};
+use crate::{local::LocalCluster, monitor::Reached, peer, settings::WORKERS_FOLLOW};
 
 /// The check, and the key of the error, for a cluster that cannot read its database.
 pub(crate) const TARGET_DATABASE: &str = "target-database";
+
+/// Why a part of the evidence is missing. No check passes on a missing part that it needs.
+#[derive(Clone, Debug)]
+pub(crate) enum Missing {
+    /// The cluster was not asked.
+    NotMeasured,
+    Failed(Status),
+}
+
+pub(crate) type Measured<T> = Result<T, Missing>;
+
+/// What one cluster has reported about a namespace.
+pub(crate) struct Observation {
+    pub name: ClusterName,
+    pub probe: Result<Reached, Status>,
+    pub facts: Measured<ClusterFacts>,
+    /// When the call for the facts began and ended, in milliseconds.
+    pub call: (i64, i64),
+    /// `None` if it is not known.
+    pub is_partial: Option<bool>,
+    /// The cluster's streams to the other one.
+    pub streams: Measured<StandbyProgress>,
+    /// The cluster's stored result on whether the other one has all of its runs.
+    pub verification: Measured<Verification>,
+}
 
 pub(crate) struct Evidence {
     pub namespace: NamespaceName,
@@ -23,7 +50,7 @@ pub(crate) struct Evidence {
     pub time: Timestamp,
     pub source: Side,
     pub target: Side,
-    pub streams: Result<Streams, Status>,
+    pub streams: Measured<Streams>,
     pub forecast: LossForecast,
     /// The operator has declared that a load balancer moves the workers.
     pub workers_follow: bool,
@@ -43,7 +70,12 @@ pub(crate) struct StoredResults {
 pub(crate) struct Side {
     pub name: ClusterName,
     pub probe: Result<Reached, Status>,
-    pub facts: Result<ClusterFacts, Status>,
+    /// Without `serving` and `recovery`, which a handover measures by themselves.
+    pub facts: Measured<ClusterFacts>,
+    /// `None` from a release that has no probe.
+    pub serving: Measured<Option<ServingReport>>,
+    /// `None` unless the cluster's database went back in time.
+    pub recovery: Measured<Option<DatabaseRecovery>>,
     /// The bounds of the cluster's clock minus this host's.
     pub clock_offset_ms: (i64, i64),
 }
@@ -52,30 +84,110 @@ pub(crate) struct Side {
 pub(crate) struct Streams {
     pub shards: usize,
     pub connected: usize,
-    pub lag: Duration,
+    pub lag: Measured<Duration>,
 }
 
-impl Side {
-    /// The call for the facts began and ended at these times, in milliseconds.
-    pub fn new(
-        name: ClusterName,
-        probe: Result<Reached, Status>,
-        facts: Result<ClusterFacts, Status>,
-        (before, after): (i64, i64),
-    ) -> Self {
-        let clock = facts.as_ref().ok().and_then(|facts| facts.time);
-        let clock = clock.map_or(before, |at| time::from_proto(&at).millis());
+impl From<Status> for Missing {
+    fn from(error: Status) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl Observation {
+    /// An observation in which nothing but the probe is measured.
+    pub fn of_probe(name: ClusterName, probe: Result<Reached, Status>) -> Self {
         Self {
             name,
             probe,
+            facts: Err(Missing::NotMeasured),
+            call: (0, 0),
+            is_partial: None,
+            streams: Err(Missing::NotMeasured),
+            verification: Err(Missing::NotMeasured),
+        }
+    }
+}
+
+impl Evidence {
+    /// Builds the evidence for a move from `source` to `target`. No runs are compared yet.
+    pub fn new(
+        cluster: &LocalCluster,
+        namespace: &Namespace,
+        source: Observation,
+        target: Observation,
+    ) -> Self {
+        let streams = source.streams.as_ref().map_err(Missing::clone);
+        let streams = streams.map(|progress| {
+            let connected = usize::try_from(progress.connected_shards).unwrap_or(0);
+            let known = cluster.clusters.get(&source.name);
+            Streams {
+                shards: known.map_or(connected, |known| known.shard_count as usize),
+                connected,
+                lag: Ok(time::duration_from_proto(progress.lag.as_ref())),
+            }
+        });
+        let forward = match (&source.verification, &streams) {
+            (Err(Missing::NotMeasured), _) | (_, Err(Missing::NotMeasured)) => None,
+            // A stored result outlives the streams that it rests on.
+            (_, Err(Missing::Failed(error))) | (Err(Missing::Failed(error)), _) => {
+                Some(Err(error.clone()))
+            }
+            (Ok(result), Ok(_)) => Some(Ok(result.clone())),
+        };
+        let facts = target.facts.as_ref().ok();
+        Self {
+            namespace: namespace.name.clone(),
+            namespace_id: namespace.id.clone(),
+            failover_version: namespace.failover_version.get(),
+            time: Timestamp::from_nanos(cluster.env.clock.now_nanos()),
+            streams,
+            forecast: LossForecast {
+                window: facts.and_then(|facts| facts.window),
+                target_recovery: facts.and_then(|facts| facts.recovery.clone()),
+                target_is_partial: target.is_partial,
+                guarantee: facts.map(|f| f.guarantee.clone()).unwrap_or_default(),
+                ..Default::default()
+            },
+            workers_follow: (cluster.settings)
+                .get_for_namespace(&WORKERS_FOLLOW, namespace.name.as_str()),
+            stored: forward.map(|forward| StoredResults {
+                forward,
+                reverse: target.verification.clone().ok(),
+            }),
+            source: source.into(),
+            target: target.into(),
+        }
+    }
+}
+
+impl From<Observation> for Side {
+    fn from(observed: Observation) -> Self {
+        let (mut facts, (before, after)) = (observed.facts, observed.call);
+        let clock = facts.as_ref().ok().and_then(|facts| facts.time);
+        let clock = clock.map_or(before, |at| time::from_proto(&at).millis());
+        let parts = match &mut facts {
+            Ok(facts) => Ok((facts.serving.take(), facts.recovery.take())),
+            Err(missing) => Err(missing.clone()),
+        };
+        Self {
+            name: observed.name,
+            probe: observed.probe,
             facts,
+            serving: parts.clone().map(|(serving, _)| serving),
+            recovery: parts.map(|(_, recovery)| recovery),
             clock_offset_ms: (clock - after, clock - before),
         }
     }
+}
 
+impl Side {
     /// What the cluster's probe has observed.
     pub fn serving(&self) -> Option<&ServingReport> {
-        self.facts.as_ref().ok()?.serving.as_ref()
+        self.serving.as_ref().ok()?.as_ref()
+    }
+
+    pub fn is_recovering(&self) -> bool {
+        matches!(self.recovery, Ok(Some(_)))
     }
 
     pub fn service(&self, name: &str) -> Option<&ServiceReport> {
@@ -108,14 +220,19 @@ impl Side {
 
     /// Returns the facts, or the result of `check` if the facts that it needs are missing.
     pub fn facts_for(&self, check: &str) -> Result<&ClusterFacts, Finding> {
-        let facts = self
-            .facts
-            .as_ref()
-            .map_err(|error| self.unknown(error.message()))?;
+        let facts = self.need(&self.facts)?;
         facts
             .errors
             .get(check)
             .map_or(Ok(facts), |error| Err(self.unknown(error)))
+    }
+
+    /// Returns a part that this cluster reports, or the result of a check that is missing it.
+    pub fn need<'a, T>(&self, part: &'a Measured<T>) -> Result<&'a T, Finding> {
+        part.as_ref().map_err(|missing| match missing {
+            Missing::NotMeasured => Finding::not_measured(),
+            Missing::Failed(error) => self.unknown(error.message()),
+        })
     }
 
     /// The result of a check for which this cluster returned `error`.

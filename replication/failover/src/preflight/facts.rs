@@ -73,7 +73,7 @@ pub(crate) async fn collect(
     subjects: &[Subject],
     age_max: Duration,
 ) -> Vec<ClusterFacts> {
-    let (probe, clusters) = (&deps.probe, &deps.cluster().clusters);
+    let (probe, clusters) = (&deps.probe, &deps.cluster.clusters);
     let (serving, queues, replication, tasks, watermarks, streams, dropped, checks) = tokio::join!(
         probe.confirmed_report(),
         patiently(probe, deps.polled_queues.all()),
@@ -103,7 +103,7 @@ pub(crate) async fn collect(
     let replication = or_note(&mut common, REPLICATION_DLQ, replication.map(Some));
     let streams = or_note(&mut common, REVERSE_STREAMS, streams);
     common.task_dead_letters = or_note(&mut common, TASK_DLQ, tasks);
-    let (published, all_endpoints) = (deps.cluster().settings.published(), all_endpoints(deps));
+    let (published, all_endpoints) = (deps.cluster.settings.published(), all_endpoints(deps));
     let archival_failures = deps.archival_failures.borrow();
     let facts = subjects
         .iter()
@@ -180,7 +180,7 @@ fn cluster_records(
     namespace: &Namespace,
 ) -> impl Iterator<Item = (String, ClusterRecord)> {
     namespace.clusters.iter().filter_map(|name| {
-        let known = deps.cluster().clusters.get(name)?;
+        let known = deps.cluster.clusters.get(name)?;
         let record = ClusterRecord {
             database_id: known.database_id().to_owned(),
             shard_count: known.shard_count,
@@ -200,7 +200,7 @@ async fn reverse_streams(
         return Ok(BTreeMap::new());
     }
     let request = GetShardReplicationStatusRequest::default();
-    let status = deps.cluster().shards.get_shard_replication_status(request);
+    let status = deps.cluster.shards.get_shard_replication_status(request);
     Ok(connected_shards(status.await.shards))
 }
 
@@ -282,7 +282,7 @@ async fn watermarks(
     deps: &FailoverDeps,
     subjects: &[Subject],
 ) -> Result<BTreeMap<ClusterName, Watermarks>, StoreError> {
-    let (clusters, mut all) = (&deps.cluster().clusters, BTreeMap::new());
+    let (clusters, mut all) = (&deps.cluster.clusters, BTreeMap::new());
     for source in clusters.remotes() {
         let is_needed = |(namespace, is_target): &Subject| {
             *is_target && namespace.active_cluster == source.name
@@ -300,7 +300,7 @@ async fn watermarks(
 async fn replication_dead_letters(
     deps: &FailoverDeps,
 ) -> Result<Vec<DeadLetterStatus>, StoreError> {
-    let counts = deps.cluster().dead_letters.count().await?;
+    let counts = deps.cluster.dead_letters.count().await?;
     counts.ok_or_else(|| StoreError::Invalid("too many dead letters to count".into()))
 }
 
@@ -351,8 +351,8 @@ fn settings(
 }
 
 fn all_endpoints(deps: &FailoverDeps) -> Vec<EndpointSpec> {
-    let here = deps.cluster().clusters.current_name();
-    let endpoints = Endpoints::of(deps.services().registry.all(), &here);
+    let here = deps.cluster.clusters.current_name();
+    let endpoints = Endpoints::of(deps.registry.all(), &here);
     let all = endpoints.all().into_values();
     all.map(|endpoint| endpoint.spec.clone()).collect()
 }
@@ -364,7 +364,7 @@ fn endpoints(
     all: &[EndpointSpec],
     namespace: &Namespace,
 ) -> Vec<(String, String)> {
-    let registry = &deps.services().registry;
+    let registry = &deps.registry;
     let is_shared =
         |spec: &&EndpointSpec| match spec.target.as_ref().and_then(|t| t.variant.as_ref()) {
             Some(Variant::Worker(worker)) => registry

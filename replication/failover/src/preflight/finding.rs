@@ -6,6 +6,7 @@ use proto_failover::meridian::failover::v1::{CheckResult, CheckStatus, Measureme
 #[derive(Debug)]
 pub struct Finding {
     status: CheckStatus,
+    is_measured: bool,
     detail: String,
     remedy: String,
     measurements: Vec<Measurement>,
@@ -16,6 +17,7 @@ impl Finding {
     pub fn pass(detail: impl Into<String>) -> Self {
         Self {
             status: CheckStatus::Pass,
+            is_measured: true,
             detail: detail.into(),
             remedy: String::new(),
             measurements: Vec::new(),
@@ -37,6 +39,18 @@ impl Finding {
             status: CheckStatus::Unknown,
             ..Self::fail(detail, remedy)
         }
+    }
+
+    /// The check needs something that no cluster was asked for.
+    pub(crate) fn not_measured() -> Self {
+        Self {
+            is_measured: false,
+            ..Self::unknown("not measured", "Run `meridian preflight`")
+        }
+    }
+
+    pub(crate) fn is_measured(&self) -> bool {
+        self.is_measured
     }
 
     /// Adds a measurement.

@@ -1,31 +1,25 @@
-//! Collects the evidence. A cheap probe comes first, and a cluster that fails it is not called
+//! Observes the clusters of one move. A cheap probe comes first, and a cluster that fails it is not called
 //! again, so that a frozen cluster costs one short timeout. Calls that need a cluster's shards end
 //! when its own probe finds them stalled.
 
 use std::time::Duration;
 
 use futures::{FutureExt, future::join_all};
-use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
-    ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, GetStreamsResponse, LossForecast,
+    ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, StandbyProgress,
 };
 use proto_ids::ClusterName;
 use proto_messages::time;
-use proto_replication::meridian::replication::v1::{
-    GetReplicationStatusRequest, GetShardReplicationStatusRequest, NamespaceStatus, ShardStatus,
-};
+use proto_replication::meridian::replication::v1::GetReplicationStatusRequest;
 use replication_peer::remotes;
 use tonic::Status;
 
 use super::{
-    evidence::{Evidence, Side, Streams},
+    evidence::{Evidence, Missing, Observation},
     facts, loss,
 };
 use crate::{
-    context::{FailoverDeps, MoveContext},
-    extension::passed_on,
-    monitor::Reached,
-    peer,
+    context::MoveContext, extension::passed_on, monitor::Reached, peer, readiness::survey::Progress,
 };
 
 /// The limit for a cluster that has passed the probe.
@@ -72,7 +66,11 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
             let call = peer::within(CALL_TIMEOUT, context.source(), streams(context));
             context.unless_stalled(&[context.source()], call).await
         };
-        tokio::join!(side(context, context.source(), probe), streams)
+        let (source, streams) = tokio::join!(observe(context, context.source(), probe), streams);
+        Observation {
+            streams: streams.map_err(Missing::from),
+            ..source
+        }
     };
     let target = async {
         let probe = probe(context, &context.target).await;
@@ -83,28 +81,14 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
                 false => None,
             }
         };
-        tokio::join!(side(context, &context.target, probe), view)
+        let (target, view) = tokio::join!(observe(context, &context.target, probe), view);
+        Observation {
+            is_partial: view.map(|view| view.is_partial),
+            ..target
+        }
     };
-    let ((source, streams), (target, view)) = tokio::join!(Box::pin(source), Box::pin(target));
-    let facts = target.facts.as_ref().ok();
-    Evidence {
-        namespace: context.namespace.name.clone(),
-        namespace_id: context.namespace.id.clone(),
-        stored: None,
-        workers_follow: context.deps.workers_follow(&context.namespace),
-        failover_version: context.namespace.failover_version.get(),
-        time: context.deps.now(),
-        forecast: LossForecast {
-            window: facts.and_then(|facts| facts.window),
-            target_recovery: facts.and_then(|facts| facts.recovery.clone()),
-            target_is_partial: view.map(|view| view.is_partial),
-            guarantee: facts.map(|f| f.guarantee.clone()).unwrap_or_default(),
-            ..Default::default()
-        },
-        source,
-        target,
-        streams,
-    }
+    let (source, target) = tokio::join!(Box::pin(source), Box::pin(target));
+    Evidence::new(&context.deps.cluster, &context.namespace, source, target)
 }
 
 async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Reached, Status> {
@@ -118,18 +102,21 @@ async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Reached, 
     context.monitor().reach(cluster).await
 }
 
-async fn side(
+async fn observe(
     context: &MoveContext,
     cluster: &ClusterName,
     probe: Result<Reached, Status>,
-) -> Side {
+) -> Observation {
     let before = context.deps.now().millis();
     let facts = match &probe {
         Ok(probe) => peer::within(CALL_TIMEOUT, cluster, facts_of(context, cluster, probe)).await,
         Err(error) => Err(error.clone()),
     };
-    let after = context.deps.now().millis();
-    Side::new(cluster.clone(), probe, facts, (before, after))
+    Observation {
+        facts: facts.map_err(Missing::from),
+        call: (before, context.deps.now().millis()),
+        ..Observation::of_probe(cluster.clone(), probe)
+    }
 }
 
 async fn facts_of(
@@ -154,70 +141,30 @@ async fn facts_of(
     Ok(client.get_cluster_facts(request).await?.into_inner())
 }
 
-async fn streams(context: &MoveContext) -> Result<Streams, Status> {
-    let (own, source, namespace) = (
-        context.deps.cluster(),
-        context.source(),
-        &*context.namespace,
-    );
-    let streams = if context.is_here(source) {
-        own_streams(&context.deps, namespace, &context.target).await
-    } else if context.calls_as_cluster() {
+async fn streams(context: &MoveContext) -> Result<StandbyProgress, Status> {
+    let (source, target, namespace) = (context.source(), &context.target, &*context.namespace);
+    if context.is_here(source) {
+        return Ok(Progress::to(&context.deps.cluster, namespace, target).await);
+    }
+    if context.calls_as_cluster() {
         let request = remotes::request(GetStreamsRequest {
             namespace_id: namespace.id.to_string(),
-            cluster_name: context.target.to_string(),
+            cluster_name: target.to_string(),
         });
         let mut client = peer::client(context.remotes(), source)?;
-        client.get_streams(request).await?.into_inner()
-    } else {
-        let request = passed_on(context.request(GetReplicationStatusRequest {
-            remote_clusters: vec![context.target.to_string()],
-            by_namespace: true,
-            ..Default::default()
-        }));
-        let mut client = context.deps.extension.client(source)?;
-        let status = client.get_replication_status(request).await?.into_inner();
-        summarize(namespace, &status.shards, &status.namespaces)
-    };
-    let connected = usize::try_from(streams.connected_shards).unwrap_or(0);
-    Ok(Streams {
-        shards: own
-            .clusters
-            .get(source)
-            .map_or(connected, |c| c.shard_count as usize),
-        connected,
-        lag: time::duration_from_proto(streams.lag.as_ref()),
-    })
-}
-
-/// The state of this cluster's streams to `target`.
-pub(crate) async fn own_streams(
-    deps: &FailoverDeps,
-    namespace: &Namespace,
-    target: &ClusterName,
-) -> GetStreamsResponse {
-    let request = GetShardReplicationStatusRequest {
-        remote_clusters: vec![target.to_string()],
-        ..Default::default()
-    };
-    let status = deps.cluster().settled_streams(request).await;
-    summarize(namespace, &status.shards, &status.namespaces)
-}
-
-fn summarize(
-    namespace: &Namespace,
-    shards: &[ShardStatus],
-    namespaces: &[NamespaceStatus],
-) -> GetStreamsResponse {
-    let lags = namespaces
-        .iter()
-        .filter(|status| status.namespace_id == namespace.id.as_str())
-        .map(|status| time::duration_from_proto(status.lag.as_ref()));
-    let connected = shards
-        .iter()
-        .filter(|s| s.remotes.iter().any(|r| r.connected));
-    GetStreamsResponse {
-        connected_shards: connected.count() as i32,
-        lag: lags.max().map(time::duration_to_proto),
+        let streams = client.get_streams(request).await?.into_inner();
+        return Ok(StandbyProgress {
+            cluster: target.to_string(),
+            connected_shards: streams.connected_shards,
+            lag: streams.lag,
+        });
     }
+    let request = passed_on(context.request(GetReplicationStatusRequest {
+        remote_clusters: vec![target.to_string()],
+        by_namespace: true,
+        ..Default::default()
+    }));
+    let mut client = context.deps.cluster.forwarding_client(source)?;
+    let status = client.get_replication_status(request).await?.into_inner();
+    Ok(Progress::new(status.shards, status.namespaces).of(namespace, target))
 }

@@ -9,7 +9,6 @@ use proto_replication::meridian::replication::v1::{
     CheckCompletenessRequest, Completeness, GetNamespaceViewRequest, GetNamespaceViewResponse,
     ListUnreplicatedRequest, UnreplicatedRun,
 };
-use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_verify::completeness::is_complete;
 use tonic::{Code, Status};
 
@@ -66,8 +65,8 @@ pub(super) async fn measure(
     }
     add_comparison(evidence, comparison);
     // Equal copies do not show that nothing was lost.
-    let is_restored = (evidence.source.facts.iter())
-        .any(|facts| facts.is_in_handover && facts.recovery.is_some());
+    let is_restored = evidence.source.is_recovering()
+        && (evidence.source.facts.iter()).any(|facts| facts.is_in_handover);
     if let Some(comparison) = &mut evidence.forecast.comparison
         && is_restored
         && comparison.failure().is_none()
@@ -80,8 +79,10 @@ pub(super) async fn measure(
 
 /// A comparison waits for the changes that are on their way, which a frozen worker never applies.
 fn check_pulling(evidence: &Evidence) -> Result<(), Status> {
-    let is_waiting =
-        (evidence.streams.iter()).any(|streams| 0 < streams.connected && STUCK_AFTER < streams.lag);
+    let is_waiting = evidence
+        .streams
+        .iter()
+        .any(|streams| 0 < streams.connected && streams.lag.iter().any(|lag| STUCK_AFTER < *lag));
     match evidence.target.service("worker") {
         Some(worker) if is_waiting && cluster_probe::is_failing(worker) => {
             Err(Status::unavailable(evidence.target.describe(worker)))
@@ -107,7 +108,7 @@ pub(super) async fn view(
         namespace: context.namespace.name.to_string(),
         cluster: cluster.to_string(),
     });
-    let view = context.deps.extension.get_namespace_view(request);
+    let view = context.deps.replication.get_namespace_view(request);
     let call = peer::within(CALL_TIMEOUT, cluster, view);
     Ok(context.unless_stalled(&[cluster], call).await?.into_inner())
 }
@@ -127,7 +128,7 @@ async fn compare(
     let result = async {
         let mut messages = context
             .deps
-            .extension
+            .replication
             .check_completeness(request)
             .await?
             .into_inner();
@@ -178,7 +179,7 @@ async fn unreplicated(context: &MoveContext) -> Result<Vec<UnreplicatedRun>, Sta
         remote_cluster: context.target.to_string(),
         here: false,
     });
-    let pages = context.deps.extension.list_unreplicated(request).await?;
+    let pages = context.deps.replication.list_unreplicated(request).await?;
     pages
         .into_inner()
         .map_ok(|page| page.runs)

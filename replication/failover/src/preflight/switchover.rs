@@ -12,7 +12,7 @@ use replication_verify::completeness;
 
 use super::{
     checks,
-    evidence::{Evidence, TARGET_DATABASE},
+    evidence::{Evidence, Streams, TARGET_DATABASE},
     names::{LAG, RUNS, STREAMS, TARGET_CLUSTER, TARGET_SERVICES},
 };
 use crate::operation::conclusion::Conclusion;
@@ -34,10 +34,12 @@ pub(crate) fn check(
     evidence: &Evidence,
     replication_pause: Option<&str>,
 ) -> Result<(), Conclusion> {
-    let report = checks::report(evidence, false);
-    if let Some(check) = REQUIRED.iter().find_map(|name| failed(&report, name)) {
+    let mut results = REQUIRED
+        .iter()
+        .filter_map(|name| checks::run(evidence, name));
+    if let Some(check) = results.find(|check| check.status() == CheckStatus::Fail) {
         return Err(Conclusion::refused(explain(
-            check,
+            &check,
             evidence,
             replication_pause,
         )));
@@ -56,6 +58,15 @@ pub(crate) fn check(
         evidence.target.name
     );
     Err(Conclusion::new(Outcome::LossUnknown, detail))
+}
+
+/// Refuses if a required check has not run. [`check`] skips those, because a handover measures in steps.
+pub(crate) fn check_all_measured(evidence: &Evidence) -> Result<(), Conclusion> {
+    let mut required = REQUIRED.iter();
+    match required.find(|name| checks::run(evidence, name).is_none()) {
+        Some(name) => Err(Conclusion::refused(format!("the check {name} has not run"))),
+        None => Ok(()),
+    }
 }
 
 /// The coordinator requires this check too, because an older active cluster does not run it.
@@ -103,10 +114,9 @@ fn explain(check: &CheckResult, evidence: &Evidence, replication_pause: Option<&
             ),
             None => explain_incomplete(found, evidence.namespace.as_str(), to.as_str()),
         },
-        (LAG, Ok(streams), _) => format!(
-            "{to} is {:?} behind; retry when the replication lag is below {LAG_MAX:?}",
-            streams.lag
-        ),
+        (LAG, Ok(Streams { lag: Ok(lag), .. }), _) => {
+            format!("{to} is {lag:?} behind; retry when the replication lag is below {LAG_MAX:?}")
+        }
         (TARGET_SERVICES, ..) => explain_services(check),
         _ => check.detail.clone(),
     }

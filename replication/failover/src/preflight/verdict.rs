@@ -94,13 +94,12 @@ fn main_reason(evidence: &Evidence, checks: &[CheckResult]) -> (ReadinessState, 
     let titled = |name, title: &str| {
         failed(name).map(|(cause, remedy)| (format!("{title}: {cause}"), remedy))
     };
-    let is_recovering = |side: &Side| side.facts.iter().any(|facts| facts.recovery.is_some());
     let is_stale = evidence
         .forecast
         .comparison
         .iter()
         .any(|found| found.old_copy);
-    let is_restored = is_stale || is_recovering(target);
+    let is_restored = is_stale || target.is_recovering();
     let named = |status| {
         let check = checks.iter().find(|check| check.status() == status)?;
         Some((
@@ -113,7 +112,7 @@ fn main_reason(evidence: &Evidence, checks: &[CheckResult]) -> (ReadinessState, 
         (ActiveDown, service(source, outage)),
         (
             Restored,
-            failed(WRITE_PAUSE).filter(|_| is_recovering(source)),
+            failed(WRITE_PAUSE).filter(|_| source.is_recovering()),
         ),
         (Restored, failed(TARGET_DATABASE).filter(|_| is_restored)),
         (StandbyDown, failed(TARGET_CLUSTER)),

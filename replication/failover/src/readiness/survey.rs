@@ -10,13 +10,14 @@ use proto_failover::meridian::failover::v1::{
 use proto_ids::ClusterName;
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
-    GetShardReplicationStatusRequest, Verification,
+    GetShardReplicationStatusRequest, NamespaceStatus, ShardStatus, Verification,
 };
 use replication_verify::results::Results;
 use schema_store::StoreError;
 
 use crate::{
     context::FailoverDeps,
+    local::LocalCluster,
     preflight::facts::{self, patiently},
 };
 
@@ -25,7 +26,7 @@ const CHECK_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The streams that start in this cluster.
 #[derive(Default)]
-struct Progress {
+pub(crate) struct Progress {
     connected_shards: BTreeMap<String, i32>,
     /// By namespace id and standby. Without an entry there is no lag.
     lags: BTreeMap<(String, String), Duration>,
@@ -37,8 +38,8 @@ pub(crate) async fn take(
     caller: &ClusterName,
     namespace_id: &str,
 ) -> ClusterSurvey {
-    let here = deps.cluster().clusters.current_name();
-    let mut namespaces = deps.services().registry.all();
+    let here = deps.cluster.clusters.current_name();
+    let mut namespaces = deps.registry.all();
     namespaces.retain(|n| {
         let is_shared = n.is_replicated() && n.lives_in(&here) && n.lives_in(caller);
         is_shared && !n.is_deleted() && ["", n.id.as_str()].contains(&namespace_id)
@@ -111,26 +112,44 @@ async fn progress(
     deps: &FailoverDeps,
     namespaces: &[Arc<Namespace>],
 ) -> Result<Progress, StoreError> {
-    let mut progress = Progress::default();
     if !namespaces.iter().any(|n| deps.is_here(&n.active_cluster)) {
-        return Ok(progress);
+        return Ok(Progress::default());
     }
     let request = GetShardReplicationStatusRequest::default();
-    let status = deps.cluster().settled_streams(request).await;
-    progress.connected_shards = facts::connected_shards(status.shards);
-    for backlog in status.namespaces {
-        let lag = time::duration_from_proto(backlog.lag.as_ref());
-        let longest = progress
-            .lags
-            .entry((backlog.namespace_id, backlog.cluster))
-            .or_default();
-        *longest = lag.max(*longest);
-    }
-    Ok(progress)
+    let status = deps.cluster.settled_streams(request).await;
+    Ok(Progress::new(status.shards, status.namespaces))
 }
 
 impl Progress {
-    fn of(&self, namespace: &Namespace, standby: &ClusterName) -> StandbyProgress {
+    pub fn new(shards: Vec<ShardStatus>, backlogs: Vec<NamespaceStatus>) -> Self {
+        let mut lags = BTreeMap::<_, Duration>::new();
+        for backlog in backlogs {
+            let lag = time::duration_from_proto(backlog.lag.as_ref());
+            let longest = lags.entry((backlog.namespace_id, backlog.cluster));
+            let longest = longest.or_default();
+            *longest = lag.max(*longest);
+        }
+        Self {
+            connected_shards: facts::connected_shards(shards),
+            lags,
+        }
+    }
+
+    /// Reads this cluster's streams to one standby, and waits for no other.
+    pub async fn to(
+        cluster: &LocalCluster,
+        namespace: &Namespace,
+        standby: &ClusterName,
+    ) -> StandbyProgress {
+        let request = GetShardReplicationStatusRequest {
+            remote_clusters: vec![standby.to_string()],
+            ..Default::default()
+        };
+        let status = cluster.settled_streams(request).await;
+        Self::new(status.shards, status.namespaces).of(namespace, standby)
+    }
+
+    pub fn of(&self, namespace: &Namespace, standby: &ClusterName) -> StandbyProgress {
         let lag = self
             .lags
             .get(&(namespace.id.to_string(), standby.to_string()));
@@ -149,7 +168,7 @@ impl Progress {
 async fn verification_results(
     deps: &FailoverDeps,
 ) -> Result<BTreeMap<ClusterName, Results>, StoreError> {
-    let (own, mut all) = (deps.cluster(), BTreeMap::new());
+    let (own, mut all) = (&deps.cluster, BTreeMap::new());
     for remote in own.clusters.remotes() {
         let results = own.verifications.load(&own.clusters, &remote.name).await?;
         all.insert(remote.name.clone(), results);

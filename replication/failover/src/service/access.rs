@@ -25,7 +25,7 @@ impl Failovers {
         request: &Request<T>,
         name: &str,
     ) -> Result<Arc<Namespace>, Status> {
-        let found = self.0.extension.named(request, name).await?;
+        let found = self.0.access().named(request, name).await?;
         found.ok_or_else(|| status::namespace_not_found(name))
     }
 
@@ -49,7 +49,7 @@ impl Failovers {
         cluster: &str,
     ) -> Result<Arc<Namespace>, Status> {
         check_speaks_for(request.extensions(), cluster)?;
-        let namespace = self.0.extension.of_id(request, id).await?;
+        let namespace = self.0.access().of_id(request, id).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(id))?;
         match namespace.lives_in(&ClusterName::new(cluster)) {
             true => Ok(namespace),
@@ -63,7 +63,7 @@ impl Failovers {
         request: &Request<T>,
         namespace: &Namespace,
     ) -> Result<Option<ClusterName>, Status> {
-        let clusters = &self.0.cluster().clusters;
+        let clusters = &self.0.cluster.clusters;
         let Some(name) = request.metadata().get(CLUSTER_HEADER) else {
             return Ok(None);
         };
@@ -71,7 +71,7 @@ impl Failovers {
         if name == clusters.current_name() {
             return Ok(None);
         }
-        if self.0.extension.is_from_other_cluster(request) {
+        if self.0.access().is_from_other_cluster(request) {
             return Err(Status::permission_denied(
                 "a cluster may not request the facts of a third cluster",
             ));
@@ -95,7 +95,7 @@ impl Failovers {
         is_forecast: bool,
     ) -> Result<MoveContext, Status> {
         let cached = self.namespace(request, namespace).await?;
-        let read = self.0.cluster().manager.get(&cached.name);
+        let read = self.0.cluster.manager.get(&cached.name);
         let stored = match is_forecast {
             true => match tokio::time::timeout(STORE_WAIT, read).await {
                 Ok(Err(Refusal::Store(_))) | Err(_) => Ok(cached.clone()),

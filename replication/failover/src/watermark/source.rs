@@ -25,7 +25,7 @@ pub(crate) async fn progress(
     standby: &ClusterName,
     request: &GetWriteProgressRequest,
 ) -> Result<GetWriteProgressResponse, Status> {
-    let (cluster, registry) = (deps.cluster(), &deps.services().registry);
+    let (cluster, registry) = (&deps.cluster, &deps.registry);
     let own = cluster.clusters.current();
     // Read before the shards, so that their queues contain every earlier write.
     let now = Timestamp::from_nanos(cluster.env.clock.now_nanos());
@@ -99,7 +99,7 @@ async fn sample_hosts(
         remote_cluster: request.cluster_name.clone(),
         remote_cluster_id: request.cluster_id.clone(),
     };
-    let hosts = deps.cluster().shards.sample_writes(request, SHARDS_TIMEOUT);
+    let hosts = deps.cluster.shards.sample_writes(request, SHARDS_TIMEOUT);
     let (mut shards, mut writes) = (Vec::new(), Vec::new());
     for host in hosts.await {
         shards.extend(host.shards);
@@ -117,7 +117,7 @@ async fn all_shards(
     deps: &FailoverDeps,
     standby: &ClusterName,
 ) -> Result<Vec<ShardStatus>, Status> {
-    let client = &deps.cluster().shards;
+    let client = &deps.cluster.shards;
     let status = client.get_shard_replication_status(GetShardReplicationStatusRequest {
         remote_clusters: vec![standby.to_string()],
         streams_only: true,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use cluster_runtime::terminal::counted;
 use namespaces::replication_pause;
 use parking_lot::Mutex;
-use proto_failover::meridian::failover::v1::{ClusterFacts, LossForecast};
 use proto_ids::Timestamp;
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
@@ -16,7 +15,6 @@ use proto_replication::meridian::replication::v1::{
 use replication_peer::tally;
 use replication_verify::completeness::{ComparisonError, Purpose};
 use tokio::time::{Instant, sleep};
-use tonic::Status;
 
 use super::Handover;
 use crate::{
@@ -24,7 +22,7 @@ use crate::{
     operation::conclusion::Conclusion,
     peer,
     preflight::{
-        evidence::{Evidence, Side, Streams},
+        evidence::{Evidence, Missing, Observation, Streams},
         switchover,
     },
 };
@@ -72,9 +70,10 @@ impl Handover {
         let began = Instant::now();
         let pending = self.count_pending().await;
         let count = began.elapsed();
-        let streams = self.measure_lag(&pending).await?;
-        let lag = streams.lag;
-        evidence.streams = Ok(streams);
+        let lag = self.measure_lag(&pending).await?;
+        if let Ok(streams) = &mut evidence.streams {
+            streams.lag = Ok(lag);
+        }
         self.judge(&evidence)?;
         let cost = Cost {
             round_trip: evidence.target.probe.clone()?.round_trip,
@@ -92,11 +91,9 @@ impl Handover {
             .monitor
             .fresh_report(&self.to, &self.namespace)
             .await;
-        evidence.target.facts = Ok(ClusterFacts {
-            serving,
-            ..Default::default()
-        });
-        self.judge(&evidence)
+        evidence.target.serving = Ok(serving);
+        self.judge(&evidence)?;
+        switchover::check_all_measured(&evidence)
     }
 
     fn judge(&self, evidence: &Evidence) -> Result<(), Conclusion> {
@@ -108,33 +105,18 @@ impl Handover {
         Timestamp::from_nanos(self.cluster.env.clock.now_nanos())
     }
 
-    /// Returns evidence in which everything else is still unknown.
+    /// Returns evidence in which nothing else is measured yet.
     async fn reach_target(&self) -> Evidence {
         let monitor = &self.cluster.monitor;
         let here = self.cluster.clusters.current_name();
         let source = monitor.reach(&here).await;
         let target = peer::within(REACH_TIMEOUT, &self.to, monitor.describe(&self.to)).await;
-        let time = self.now();
-        let side = |name, probe| {
-            Side::new(
-                name,
-                probe,
-                Ok(ClusterFacts::default()),
-                (time.millis(), time.millis()),
-            )
-        };
-        Evidence {
-            namespace: self.namespace.name.clone(),
-            namespace_id: self.namespace.id.clone(),
-            failover_version: self.namespace.failover_version.get(),
-            time,
-            source: side(here, source),
-            target: side(self.to.clone(), target),
-            streams: Err(Status::unavailable("not measured")),
-            forecast: LossForecast::default(),
-            stored: None,
-            workers_follow: false,
-        }
+        Evidence::new(
+            &self.cluster,
+            &self.namespace,
+            Observation::of_probe(here, source),
+            Observation::of_probe(self.to.clone(), target),
+        )
     }
 
     /// Leaves the lag for [`Self::measure_lag`], because only a comparison can interpret it.
@@ -155,7 +137,7 @@ impl Handover {
         evidence.streams = Ok(Streams {
             shards,
             connected,
-            lag: Duration::ZERO,
+            lag: Err(Missing::NotMeasured),
         });
     }
 
@@ -207,10 +189,7 @@ impl Handover {
                 description: description.to_owned(),
                 ..Default::default()
             });
-        evidence.target.facts = Ok(ClusterFacts {
-            recovery,
-            ..Default::default()
-        });
+        evidence.target.recovery = Ok(recovery);
         Ok(())
     }
 
@@ -218,7 +197,7 @@ impl Handover {
     async fn measure_lag(
         &mut self,
         pending: &GetShardReplicationStatusResponse,
-    ) -> Result<Streams, Conclusion> {
+    ) -> Result<Duration, Conclusion> {
         let mut lag = self.lag(pending);
         // Another namespace's stuck task delays acknowledgements, but not this namespace's writes.
         if self.completeness.is_some()
@@ -227,12 +206,7 @@ impl Handover {
         {
             lag = lag.min(measured);
         }
-        let shards = self.cluster.shards.shard_count() as usize;
-        Ok(Streams {
-            shards,
-            connected: shards,
-            lag,
-        })
+        Ok(lag)
     }
 
     async fn connected_shards(&self) -> usize {

@@ -9,7 +9,6 @@ use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     SwitchoverProgress, SwitchoverRequest, switchover_progress::Step,
 };
-use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::remotes;
 use tonic::{Code, Status, codegen::BoxStream};
 
@@ -117,5 +116,10 @@ async fn start(
     let mut call = context.request(switchover);
     call.metadata_mut()
         .insert(SOURCE_VERSION_HEADER, source_version.into());
-    Ok(context.deps.extension.switchover(call).await?.into_inner())
+    Ok(context
+        .deps
+        .replication
+        .switchover(call)
+        .await?
+        .into_inner())
 }

@@ -52,12 +52,10 @@ pub(super) fn target_database(evidence: &Evidence) -> Result<Finding, Finding> {
             "Restore the target's access to its database",
         ));
     }
-    Ok(
-        match &evidence.target.facts_for(TARGET_DATABASE)?.recovery {
-            Some(recovery) => Finding::fail(&recovery.description, RESTORE_RUNBOOK),
-            None => Finding::pass("no rollback detected"),
-        },
-    )
+    Ok(match evidence.target.need(&evidence.target.recovery)? {
+        Some(recovery) => Finding::fail(&recovery.description, RESTORE_RUNBOOK),
+        None => Finding::pass("no rollback detected"),
+    })
 }
 
 pub(super) fn backfill(evidence: &Evidence) -> Result<Finding, Finding> {
@@ -77,7 +75,7 @@ pub(super) fn backfill(evidence: &Evidence) -> Result<Finding, Finding> {
 pub(super) fn write_pause(evidence: &Evidence) -> Result<Finding, Finding> {
     let source = &evidence.source.name;
     let facts = evidence.source.facts_for("write-pause")?;
-    Ok(match &facts.recovery {
+    Ok(match evidence.source.need(&evidence.source.recovery)? {
         Some(recovery) => Finding::fail(&recovery.description, RESTORE_RUNBOOK),
         None if facts.is_in_handover => Finding::fail(
             format!("the namespace is in handover in {source}"),
@@ -88,10 +86,7 @@ pub(super) fn write_pause(evidence: &Evidence) -> Result<Finding, Finding> {
 }
 
 fn streams_of(evidence: &Evidence) -> Result<&Streams, Finding> {
-    evidence
-        .streams
-        .as_ref()
-        .map_err(|error| evidence.source.unknown(error.message()))
+    evidence.source.need(&evidence.streams)
 }
 
 pub(super) fn streams(evidence: &Evidence) -> Result<Finding, Finding> {
@@ -127,7 +122,7 @@ pub(super) fn lag(evidence: &Evidence) -> Result<Finding, Finding> {
     if let Some(finding) = missed_failover(evidence) {
         return Ok(finding);
     }
-    let lag = streams_of(evidence)?.lag;
+    let lag = *evidence.source.need(&streams_of(evidence)?.lag)?;
     let detail = format!("{} ms (limit {} s)", lag.as_millis(), LAG_MAX.as_secs());
     let comparison = evidence.forecast.comparison.as_ref();
     let stored = evidence.stored.iter().flat_map(|stored| &stored.forward);

@@ -4,7 +4,7 @@ use proto_failover::meridian::failover::v1::ServiceReport;
 use replication_peer::tally;
 
 use crate::preflight::{
-    evidence::{Evidence, Side},
+    evidence::{Evidence, Missing, Side},
     finding::Finding,
     names::TARGET_SERVICES,
 };
@@ -12,7 +12,7 @@ use crate::preflight::{
 /// The services without which no workflow runs.
 pub(super) fn workflow_services(evidence: &Evidence) -> Result<Finding, Finding> {
     let target = &evidence.target;
-    if let Err(error) = &target.facts
+    if let Err(Missing::Failed(error)) = &target.serving
         && target.has_probe()
         && tally::is_passing(error)
     {
@@ -69,7 +69,7 @@ fn check(target: &Side, service: &str, passed: &str) -> Result<Finding, Finding>
 }
 
 fn report<'a>(target: &'a Side, service: &str) -> Result<&'a ServiceReport, Finding> {
-    target.facts_for(TARGET_SERVICES)?;
+    target.need(&target.serving)?;
     target.service(service).ok_or_else(|| {
         let name = &target.name;
         target.unknown(&format!(

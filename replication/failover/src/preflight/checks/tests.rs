@@ -14,12 +14,22 @@ use tonic::Status;
 use super::*;
 use crate::{
     monitor::{Reached, commits::health_of},
-    preflight::evidence::{Side, StoredResults, Streams},
+    preflight::{
+        evidence::{Missing, Observation, Side, StoredResults, Streams},
+        switchover,
+    },
 };
 
 fn can_commit(side: &Side) -> bool {
     let release = side.probe.as_ref().unwrap().release.as_ref();
-    health_of(release, &side.facts) == Some(replication_witness_rules::Health::Serving)
+    let facts = match &side.facts {
+        Err(Missing::Failed(error)) => Err(error.clone()),
+        facts => Ok(ClusterFacts {
+            serving: side.serving().cloned(),
+            ..facts.clone().unwrap()
+        }),
+    };
+    health_of(release, &facts) == Some(replication_witness_rules::Health::Serving)
 }
 
 fn healthy() -> Evidence {
@@ -27,7 +37,7 @@ fn healthy() -> Evidence {
         shard_count: 4,
         ..Default::default()
     };
-    let side = |name: &str| Side {
+    let observed = |name: &str| Observation {
         name: name.into(),
         probe: Ok(Reached {
             temporal_version: None,
@@ -62,7 +72,11 @@ fn healthy() -> Evidence {
             nexus_endpoints: [("billing".into(), "1".into())].into(),
             ..Default::default()
         }),
+        ..Observation::of_probe(name.into(), Err(Status::unknown("")))
+    };
+    let side = |name| Side {
         clock_offset_ms: (-2_000, 2_000),
+        ..observed(name).into()
     };
     Evidence {
         namespace: "orders".into(),
@@ -76,7 +90,7 @@ fn healthy() -> Evidence {
         streams: Ok(Streams {
             shards: 4,
             connected: 4,
-            lag: Duration::from_secs(10),
+            lag: Ok(Duration::from_secs(10)),
         }),
         forecast: LossForecast {
             comparison: Some(Default::default()),
@@ -95,12 +109,27 @@ fn record<'a>(holder: &'a mut Side, of: &str) -> &'a mut ClusterRecord {
 }
 
 fn observe(side: &mut Side, service: usize, state: ServingState) {
-    facts(side).serving.as_mut().unwrap().services[service].set_state(state);
+    serving(side).services[service].set_state(state);
+}
+
+fn serving(side: &mut Side) -> &mut ServingReport {
+    side.serving.as_mut().unwrap().as_mut().unwrap()
+}
+
+fn lag(evidence: &mut Evidence) -> &mut Duration {
+    evidence.streams.as_mut().unwrap().lag.as_mut().unwrap()
+}
+
+fn lose_facts(side: &mut Side, error: &str) {
+    let missing = Missing::Failed(Status::unavailable(error));
+    side.facts = Err(missing.clone());
+    side.serving = Err(missing.clone());
+    side.recovery = Err(missing);
 }
 
 fn stop(side: &mut Side) {
     side.probe = Err(Status::unavailable("down"));
-    side.facts = Err(Status::unavailable("down"));
+    lose_facts(side, "down");
 }
 
 fn names(report: &PreflightReport, status: CheckStatus) -> Vec<&str> {
@@ -118,20 +147,20 @@ const FAULTS: &[Fault] = &[
     ("active-cluster", Verdict::GoWithLoss, ActiveDown, |e| stop(&mut e.source)),
     ("target-cluster", Verdict::NoGo, StandbyDown, |e| stop(&mut e.target)),
     ("target-database", Verdict::NoGo, Restored, |e| e.forecast.comparison.as_mut().unwrap().old_copy = true),
-    ("target-database", Verdict::NoGo, Restored, |e| facts(&mut e.target).recovery = Some(Default::default())),
+    ("target-database", Verdict::NoGo, Restored, |e| e.target.recovery = Ok(Some(Default::default()))),
     ("target-database", Verdict::NoGo, StandbyFailing, |e| facts(&mut e.target).errors = [(TARGET_DATABASE.into(), "down".into())].into()),
     ("active-cluster", Verdict::GoWithLoss, ActiveDown, |e| observe(&mut e.source, 0, ServingState::Down)),
     ("target-services", Verdict::NoGo, StandbyFailing, |e| observe(&mut e.target, 0, ServingState::Degraded)),
     ("target-services", Verdict::NoGo, StandbyDown, |e| observe(&mut e.target, 1, ServingState::Down)),
-    ("target-services", Verdict::NoGo, StandbyFailing, |e| facts(&mut e.target).serving.as_mut().unwrap().services[0].is_stalled = true),
+    ("target-services", Verdict::NoGo, StandbyFailing, |e| serving(&mut e.target).services[0].is_stalled = true),
     ("target-worker-service", Verdict::GoWithLoss, Disconnected, |e| observe(&mut e.target, 2, ServingState::Down)),
     ("target-visibility", Verdict::Go, Degraded, |e| observe(&mut e.target, 3, ServingState::Degraded)),
     ("archival-backlog", Verdict::Go, Degraded, |e| facts(&mut e.target).archival_failure = "denied".into()),
     ("backfill", Verdict::NoGo, Partial, |e| e.forecast.target_is_partial = Some(true)),
     ("write-pause", Verdict::GoWithLoss, WritesPaused, |e| facts(&mut e.source).is_in_handover = true),
-    ("write-pause", Verdict::GoWithLoss, Restored, |e| facts(&mut e.source).recovery = Some(Default::default())),
+    ("write-pause", Verdict::GoWithLoss, Restored, |e| e.source.recovery = Ok(Some(Default::default()))),
     ("streams", Verdict::GoWithLoss, Disconnected, |e| e.streams.as_mut().unwrap().connected = 3),
-    ("lag", Verdict::GoWithLoss, Lagging, |e| { e.streams.as_mut().unwrap().lag += Duration::from_millis(1); e.forecast.comparison = None }),
+    ("lag", Verdict::GoWithLoss, Lagging, |e| { *lag(e) += Duration::from_millis(1); e.forecast.comparison = None }),
     ("lag", Verdict::GoWithLoss, Lagging, |e| facts(&mut e.source).failover_version = Some(2)),
     ("lag", Verdict::GoWithLoss, Lagging, |e| facts(&mut e.target).failover_version = Some(2)),
     ("runs", Verdict::GoWithLoss, Differs, |e| e.forecast.comparison.as_mut().unwrap().lacking_runs = 1),
@@ -246,7 +275,7 @@ fn a_cluster_with_a_probe_is_not_down_because_reads_fail() {
     facts(&mut evidence.source).errors = [(TARGET_DATABASE.into(), "busy".into())].into();
     assert!(can_commit(&evidence.source));
     for side in [&mut evidence.source, &mut evidence.target] {
-        side.facts = Err(Status::unavailable("no response"));
+        lose_facts(side, "no response");
         assert!(!can_commit(side));
         side.probe.as_mut().unwrap().release = Some(Release::current(""));
         assert!(can_commit(side));
@@ -291,12 +320,9 @@ fn a_stored_result_stands_in_for_the_comparison() {
         judge_with(|e, _, _| facts(&mut e.target).replication_dead_letters = 1),
         loses(DeadLetters)
     );
-    assert_eq!(
-        judge_with(|e, _, _| e.streams.as_mut().unwrap().lag *= 2),
-        loses(Lagging)
-    );
+    assert_eq!(judge_with(|e, _, _| *lag(e) *= 2), loses(Lagging));
     let recent = judge_with(|e, forward, _| {
-        e.streams.as_mut().unwrap().lag *= 2;
+        *lag(e) *= 2;
         forward.age = Some(Default::default());
     });
     assert_eq!(recent, (Verdict::Go, Ready));
@@ -309,10 +335,12 @@ fn a_standby_without_a_guarantee_passes_only_if_the_active_cluster_agrees() {
         let target = facts(&mut evidence.target);
         target.checks = vec![Finding::pass("").into_result("durability", Severity::Warning)];
         target.guarantee = guarantee.to_owned();
-        evidence.source.facts = source.map(|is_guaranteed| ClusterFacts {
-            is_guaranteed,
-            ..Default::default()
-        });
+        evidence.source.facts = source
+            .map_err(Missing::from)
+            .map(|is_guaranteed| ClusterFacts {
+                is_guaranteed,
+                ..Default::default()
+            });
         report(&evidence, false).checks.pop().unwrap().status()
     };
     let down = || Err(Status::unavailable("down"));
@@ -376,5 +404,38 @@ fn a_temporal_release_that_is_newer_than_the_tested_one_is_named() {
             is_newer,
             "{version}"
         );
+    }
+}
+
+#[test]
+fn only_checks_of_the_probe_pass_on_what_was_not_measured() {
+    let probed = |side: Side| Side::from(Observation::of_probe(side.name, side.probe));
+    let evidence = Evidence {
+        source: probed(healthy().source),
+        target: probed(healthy().target),
+        streams: Err(Missing::NotMeasured),
+        forecast: LossForecast::default(),
+        ..healthy()
+    };
+    assert_eq!(
+        names(&report(&evidence, false), CheckStatus::Pass),
+        ["active-cluster", "target-cluster", "versions"]
+    );
+}
+
+#[test]
+fn a_switchover_is_refused_unless_every_required_check_has_run() {
+    assert!(switchover::check_all_measured(&healthy()).is_ok());
+    let omissions: [fn(&mut Evidence); 4] = [
+        |e| e.target.recovery = Err(Missing::NotMeasured),
+        |e| e.target.serving = Err(Missing::NotMeasured),
+        |e| e.streams = Err(Missing::NotMeasured),
+        |e| e.streams.as_mut().unwrap().lag = Err(Missing::NotMeasured),
+    ];
+    for omit in omissions {
+        let mut evidence = healthy();
+        omit(&mut evidence);
+        assert!(switchover::check(&evidence, None).is_ok());
+        assert!(switchover::check_all_measured(&evidence).is_err());
     }
 }

@@ -1,18 +1,29 @@
-//! Which namespaces a caller of the extension may ask about. One that this host has not heard of yet is looked for in the store.
+//! Which namespaces a caller may ask about. One that this host has not heard of yet is looked for in the store.
 
 use std::sync::Arc;
 
 use cluster_rpc::guard::{AuthenticatedPeer, not_shared};
-use namespaces::Namespace;
+use namespaces::{Clusters, Namespace, Registry};
 use replication_peer::dlq::unavailable;
 use tonic::{Request, Status};
 
-use super::Extension;
+/// Decides for the failover service and the replication extension.
+#[derive(Clone, Copy)]
+pub(crate) struct Access<'a> {
+    pub registry: &'a Registry,
+    pub clusters: &'a Clusters,
+}
 
-impl Extension {
+impl Access<'_> {
+    pub(crate) fn is_from_other_cluster<T>(self, request: &Request<T>) -> bool {
+        let peer = request.extensions().get::<AuthenticatedPeer>();
+        let other = peer.and_then(|peer| self.clusters.other_named(|name| peer.speaks_for(name)));
+        other.is_some()
+    }
+
     /// Whether the caller may ask about the namespace: a cluster only about those that it shares.
-    pub(super) fn check_peer<T>(
-        &self,
+    pub(crate) fn check_peer<T>(
+        self,
         request: &Request<T>,
         namespace: Option<&Namespace>,
     ) -> Result<(), Status> {
@@ -20,8 +31,7 @@ impl Extension {
         let (Some(peer), Some(namespace)) = (peer, namespace) else {
             return Ok(());
         };
-        let clusters = &self.0.cluster.clusters;
-        match clusters.stranger_to(namespace, |c| peer.speaks_for(c)) {
+        match self.clusters.stranger_to(namespace, |c| peer.speaks_for(c)) {
             Some(stranger) => Err(not_shared(stranger.as_str(), namespace.name.as_str())),
             None => Ok(()),
         }
@@ -29,12 +39,11 @@ impl Extension {
 
     /// The namespace that a request names, if it exists and the caller may ask about it.
     pub(crate) async fn named<T>(
-        &self,
+        self,
         request: &Request<T>,
         name: &str,
     ) -> Result<Option<Arc<Namespace>>, Status> {
         let found = self
-            .0
             .registry
             .resolve(&storable(name)?.into())
             .await
@@ -44,12 +53,11 @@ impl Extension {
 
     /// The same by id.
     pub(crate) async fn of_id<T>(
-        &self,
+        self,
         request: &Request<T>,
         id: &str,
     ) -> Result<Option<Arc<Namespace>>, Status> {
         let found = self
-            .0
             .registry
             .resolve_id(&storable(id)?.into())
             .await
