@@ -10,7 +10,10 @@ use std::sync::Arc;
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, EventId, RunKey};
 use proto_replication::meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome};
-use replication_ndc::Missing;
+use replication_ndc::{
+    Missing,
+    deletion::{OnCopy, resends_after_merge},
+};
 use replication_peer::wire::{ErasedEvents, EventCheck, IncomingHistory, IncomingTask, Kind};
 use tonic::Status;
 use tracing::Instrument;
@@ -24,14 +27,14 @@ mod backfill;
 mod base;
 mod check;
 mod context;
-mod deleted;
-mod deletion;
+pub(crate) mod deletion;
 mod deposed;
 mod error;
 mod fence;
 mod finished_actions;
 mod forgotten;
 mod ledger;
+mod peer_calls;
 pub(crate) mod pointer;
 mod reapply_task;
 pub(crate) mod rebuild;
@@ -171,17 +174,17 @@ impl Applier {
         if let Some(why) = self.refuse_unconfirmed(&at, &incoming).await? {
             return Ok(skipped(why));
         }
-        if self.was_too_late(&at, key, claim.highest).await? {
+        if !matches!(incoming.kind, Kind::Delete)
+            && let Some(deletion) = self.covering_deletion(&at, key, claim.highest).await?
+        {
             match &incoming.kind {
                 Kind::History(history) => {
-                    Box::pin(self.discard(&at, key, &history.batches)).await?;
+                    Box::pin(self.refuse_copy(&at, key, deletion, &history.batches)).await?;
                 }
                 Kind::State(_) | Kind::Standalone(_) => {
-                    Box::pin(self.discard(&at, key, &[])).await?;
+                    Box::pin(self.refuse_copy(&at, key, deletion, &[])).await?;
                 }
-                // An earlier attempt may have deleted the copy, and have died before it asked.
-                Kind::Delete => Box::pin(self.fetch_if_kept(&at, key)).await?,
-                Kind::Activity(_) | Kind::Nothing | Kind::Unknown(_) => {}
+                Kind::Delete | Kind::Activity(_) | Kind::Nothing | Kind::Unknown(_) => {}
             }
             return Ok(skipped("the run was deleted after a failover"));
         }
@@ -310,15 +313,13 @@ impl Applier {
                 &work.key.namespace_id,
                 &work.key.workflow_id,
                 async |txn: &mut Txn| {
-                    let version = work
-                        .items
-                        .last()
-                        .map(|last| last.version)
-                        .unwrap_or_default();
                     fence::check_unchanged(txn, at)?;
-                    match deleted::tombstone(txn, at, &work.key).await? {
-                        Some(deleted_under) if version <= deleted_under => return Ok(None),
-                        tombstone => progress.revives_run |= tombstone.is_some(),
+                    let sent = work.extent();
+                    let version = sent.last.0.max(sent.kept);
+                    match self.decide_copy(txn, at, &work.key, version).await? {
+                        OnCopy::Accept => {}
+                        OnCopy::AcceptAndResend => progress.resends_run = true,
+                        OnCopy::Refuse(deletion) => return Err(ApplyError::Deleted(deletion)),
                     }
                     if let Some(run) = txn.peek(&work.key.run_id).await? {
                         let mut events = unwritten::passed_over(run, &work.items, &work.batches);
@@ -330,6 +331,7 @@ impl Applier {
                         progress.creates_run = true;
                         progress.has_discarded |= ledger::may_have_discarded(at, work).await?;
                     }
+                    let extent = txn.peek(&work.key.run_id).await?.map(deletion::extent);
                     let late = ledger::LateBatches::find(txn, work, &here).await?;
                     let before = ledger::Placement::read(txn, &work.key.run_id).await?;
                     let absorbed = absorb::absorb(txn, work, &here).await?;
@@ -344,17 +346,20 @@ impl Applier {
                         reapply_task::stage_absorbed(txn, at, &work.key.run_id, &absorbed, &here)
                             .await?;
                     }
-                    if progress.revives_run {
-                        deletion::resend_revived(txn, &work.key, &here.name).await?;
+                    let after = txn.peek(&work.key.run_id).await?.map(deletion::extent);
+                    let has_merged_kept_run = (extent.zip(after))
+                        .is_some_and(|(before, after)| resends_after_merge(before, after, sent));
+                    if progress.resends_run || has_merged_kept_run {
+                        deletion::resend(txn, &work.key.run_id).await?;
                     }
-                    Ok(Some(absorbed))
+                    Ok(absorbed)
                 },
             )
             .await;
         let absorbed = match done {
-            Ok(Some(absorbed)) => absorbed,
-            Ok(None) => {
-                Box::pin(self.discard(at, &work.key, &work.batches)).await?;
+            Ok(absorbed) => absorbed,
+            Err(cluster_shard::TxnError::Decided(ApplyError::Deleted(deletion))) => {
+                Box::pin(self.refuse_copy(at, &work.key, deletion, &work.batches)).await?;
                 return Ok(Round::Done);
             }
             Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {

@@ -160,6 +160,9 @@ pub struct ExecutionInfo {
     pub remote_buffer: Vec<proto_messages::temporal::api::history::v1::HistoryEvent>,
     /// The failover version under which a client asked to delete the run; zero for none.
     pub deletion_version: FailoverVersion,
+    /// The failover version under which an active cluster kept the run although another had deleted
+    /// it; zero for none.
+    pub kept_version: FailoverVersion,
     /// The latest calls of gateways, oldest first.
     pub receipts: Vec<proto_messages::meridian::record::v1::RunReceipt>,
     /// Worker Versioning state that is derived from events; `None` for an unversioned run.
@@ -195,5 +198,10 @@ impl MutableState {
             .get(self.versions.current)
             .and_then(|h| h.last())
             .map_or(FailoverVersion::default(), |i| i.version)
+    }
+
+    /// The lowest version that a deletion needs to remove this copy.
+    pub fn copy_version(&self) -> FailoverVersion {
+        self.last_version().max(self.execution_info.kept_version)
     }
 }

@@ -33,6 +33,8 @@ pub struct NonHistoryState {
     pub buffered: Option<BufferedEvents>,
     /// The failover version under which a client asked to delete the run. The higher version wins.
     pub deletion_version: FailoverVersion,
+    /// The failover version under which an active cluster kept the deleted run. The higher version wins.
+    pub kept_version: FailoverVersion,
     /// The calls of gateways that have changed it.
     pub receipts: RemoteReceipts,
 }
@@ -79,6 +81,10 @@ impl MutableState {
             self.execution_info.0.deletion_version = non_history.deletion_version;
             changed = true;
         }
+        if self.execution_info.kept_version < non_history.kept_version {
+            self.execution_info.0.kept_version = non_history.kept_version;
+            changed = true;
+        }
         if let Some(buffered) = non_history.buffered {
             changed |= self.take_buffered_events(buffered);
         }
@@ -122,6 +128,7 @@ impl MutableState {
             reapplied: other.execution_info.0.reapplied,
             repair_time: other.execution_info.0.repair_time,
             deletion_version: other.execution_info.0.deletion_version,
+            kept_version: other.execution_info.0.kept_version,
             buffered,
             receipts: RemoteReceipts {
                 receipts: other.execution_info.0.receipts,

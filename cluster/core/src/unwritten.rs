@@ -64,7 +64,7 @@ impl MutableState {
     pub fn is_deletion_requested(&self) -> bool {
         let version = self.execution_info.deletion_version;
         version != FailoverVersion::default()
-            && self.last_version() <= version
+            && self.copy_version() <= version
             && (!self.is_running() || self.execution_info.zombie)
     }
 

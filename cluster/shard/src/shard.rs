@@ -43,8 +43,8 @@ use crate::{
 pub(crate) struct TombstonesRead {
     /// Place of the last one in its queue.
     pub(crate) last: i64,
-    /// Each run with the failover version of its deletion.
-    pub(crate) runs: HashMap<RunId, (RunKey, FailoverVersion)>,
+    /// Each run with the highest version of its deletions. A restored copy has its original's run id.
+    pub(crate) runs: HashMap<RunKey, FailoverVersion>,
     /// The requests that the recently deleted runs have taken.
     pub(crate) recent: Vec<(RunKey, Taken)>,
 }

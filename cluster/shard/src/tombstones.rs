@@ -1,25 +1,23 @@
-//! The last runs of a shard that clients deleted, or that expired before another cluster had their end. A cluster that is restored from a backup, or whose changes were given up,
-//! may have them still, and would go on with them after a failover. No comparison can find them, since the active cluster
-//! may lack a run for worse reasons; so such a cluster is told of the deletions again. They also keep late events of a cluster
-//! that has lost its role from bringing a run back.
+//! The last runs of a shard that clients deleted, or that expired before another cluster had their end.
+//!
+//! A tombstone rejects the late copies of its run, and lets this cluster send the deletion again to a
+//! cluster that has missed it or has lost it in a restore. See docs/internals/deletions.md.
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use namespaces::Namespace;
 use prost::Message;
 use proto_ids::{
     FailoverVersion, NamespaceId, RunId, RunKey, ShardId, Timestamp, WorkflowId,
-    mutant::{self, Mutant},
     timeouts::RECEIPT_LIFETIME,
 };
 use schema_store::{StoreError, queue::QueueStore};
 use tokio::sync::MutexGuard;
 
 use crate::{
-    error::{ReadError, ShardError, TxnError},
+    error::{ShardError, TxnError},
     shard::{Shard, TombstonesRead},
     taken::Taken,
-    txn::{Announcement, Txn},
+    txn::Txn,
 };
 
 /// How the names of the durable queues begin; the shard follows.
@@ -40,7 +38,7 @@ struct Tombstone {
     workflow_id: String,
     #[prost(string, tag = "3")]
     run_id: String,
-    /// The namespace's failover version at the time; 0 in those of earlier releases.
+    /// The version of the deletion. Releases up to 0.6.0 stored that of the removal, or 0.
     #[prost(int64, tag = "4")]
     version: i64,
     /// Unset if no call to the run can be repeated.
@@ -83,114 +81,16 @@ async fn read_all(
 }
 
 impl Shard {
-    /// [`Self::delete_run`] for a run that has to go in all clusters: it leaves a tombstone first.
-    pub async fn delete_run_for_good(&self, key: &RunKey) -> Result<(), ShardError> {
-        self.remove_with_tombstone(key, None).await
-    }
-
-    /// Stores the task that deletes a run in the other clusters. Returns `None` if the run does not
-    /// exist, or its namespace is not replicated.
-    ///
-    /// The tombstone comes first. After a crash and a failover, it is this cluster's only sign that
-    /// the others may have deleted the run, and that none of them will send the deletion back.
-    pub async fn announce_deletion(
-        &self,
-        key: &RunKey,
-    ) -> Result<Option<Announcement>, TxnError<ShardError>> {
-        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
-        if let Some(namespace) = namespace.filter(|namespace| namespace.is_replicated()) {
-            let now = self.0.host.now();
-            let taken = match self.read(key, |run| Taken::by(run, now)).await {
-                Ok(taken) => taken,
-                Err(ReadError::NotFound) => return Ok(None),
-                Err(ReadError::Shard(error)) => return Err(TxnError::Shard(error)),
-            };
-            let stored = self.store_tombstone(key, namespace.failover_version, taken);
-            stored.await.map_err(TxnError::Shard)?;
-        }
-        let announce = async |txn: &mut Txn| {
-            if !txn.namespace().is_replicated() || txn.peek(&key.run_id).await?.is_none() {
-                return Ok(None);
-            }
-            txn.announce_deletion(&key.run_id).map(Some)
-        };
-        self.replicate(&key.namespace_id, &key.workflow_id, announce)
-            .await
-    }
-
-    /// Like [`Self::delete_run_for_good`], and ensures that the run's last replication task is its
-    /// deletion.
-    pub async fn delete_announced(
-        &self,
-        key: &RunKey,
-        announcement: Announcement,
-    ) -> Result<(), ShardError> {
-        self.remove_with_tombstone(key, Some(announcement)).await
-    }
-
-    async fn remove_with_tombstone(
-        &self,
-        key: &RunKey,
-        announcement: Option<Announcement>,
-    ) -> Result<(), ShardError> {
-        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
-        let namespace = namespace.filter(|namespace| namespace.is_global);
-        let version = namespace.map(|namespace| namespace.failover_version);
-        let now = self.0.host.now();
-        let read = self.read(key, |run| {
-            (Taken::by(run, now), run.execution_info.receipts.is_empty())
-        });
-        match (read.await, version) {
-            // A local namespace needs a tombstone only for a deletion through a gateway, which has
-            // left a receipt.
-            (Ok((_, true)), None) => {}
-            // The announcement has stored it, and no failover has followed.
-            (Ok(_), Some(version))
-                if announcement.is_some()
-                    && Some(version) <= self.deleted_under(&key.run_id).await? => {}
-            (Ok((taken, _)), version) => {
-                self.store_tombstone(key, version.unwrap_or_default(), taken)
-                    .await?;
-            }
-            (Err(ReadError::NotFound), None) => return Ok(()),
-            (Err(ReadError::NotFound), Some(version)) => {
-                if !self.remember_early_deletion(key, version).await? {
-                    return Ok(());
-                }
-            }
-            (Err(ReadError::Shard(error)), _) => return Err(error),
-        }
-        self.remove_run(key, announcement).await
-    }
-
-    /// Stores a tombstone for a run that is missing but may yet arrive: in a backfill, or on the
-    /// stream of a third cluster. It rejects that run's late events up to `version`.
-    ///
-    /// Returns whether it stored one. The run may then have arrived just before it.
-    pub async fn remember_early_deletion(
-        &self,
-        key: &RunKey,
-        version: FailoverVersion,
-    ) -> Result<bool, ShardError> {
-        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
-        let may_arrive = namespace.is_some_and(|n| n.is_partial() || 2 < n.clusters.len());
-        if !may_arrive || mutant::is(Mutant::EarlyDeletionForgotten) {
-            return Ok(false);
-        }
-        // Repairs repeat deletions, whose copies would push other tombstones out.
-        if Some(version) <= self.deleted_under(&key.run_id).await? {
-            return Ok(false);
-        }
-        self.store_tombstone(key, version, None).await?;
-        Ok(true)
-    }
-
-    async fn store_tombstone(
+    pub(crate) async fn store_tombstone(
         &self,
         key: &RunKey,
         version: FailoverVersion,
         taken: Option<Taken>,
     ) -> Result<(), ShardError> {
+        // Repairs repeat deletions, whose tombstones would push others out.
+        if taken.is_none() && Some(version) <= self.deleted_under(key).await? {
+            return Ok(());
+        }
         let tombstone = Tombstone {
             namespace_id: key.namespace_id.to_string(),
             workflow_id: key.workflow_id.to_string(),
@@ -208,13 +108,9 @@ impl Shard {
         Ok(())
     }
 
-    /// The failover version under which a run was deleted for good, if it is among the last ones. Asks the store each time.
-    pub async fn deleted_under(
-        &self,
-        run_id: &RunId,
-    ) -> Result<Option<FailoverVersion>, ShardError> {
-        let read = self.read_tombstones().await?;
-        Ok(read.runs.get(run_id).map(|(_, version)| *version))
+    /// The version of a run's deletion, if it is among the last ones. Asks the store each time.
+    pub async fn deleted_under(&self, key: &RunKey) -> Result<Option<FailoverVersion>, ShardError> {
+        Ok(self.read_tombstones().await?.runs.get(key).copied())
     }
 
     /// Returns what each run of a workflow id has taken that was deleted since `since`. Reads the store.
@@ -240,13 +136,13 @@ impl Shard {
         key: &RunKey,
     ) -> Result<Option<(RunKey, FailoverVersion)>, ShardError> {
         let read = self.read_tombstones().await?;
-        let others = read.runs.values().filter(|(other, _)| {
+        let others = read.runs.iter().filter(|(other, _)| {
             other.workflow_id == key.workflow_id
                 && other.namespace_id == key.namespace_id
                 && other.run_id != key.run_id
         });
-        let newest = others.max_by_key(|(other, version)| (*version, other.run_id.as_str()));
-        Ok(newest.cloned())
+        let newest = others.max_by_key(|(other, version)| (**version, other.run_id.as_str()));
+        Ok(newest.map(|(other, version)| (other.clone(), *version)))
     }
 
     async fn read_tombstones(&self) -> Result<MutexGuard<'_, TombstonesRead>, ShardError> {
@@ -264,7 +160,8 @@ impl Shard {
                 let taken = found.taken.take();
                 let (key, version) = found.into_deletion();
                 read.recent.extend(taken.map(|taken| (key.clone(), taken)));
-                read.runs.insert(key.run_id.clone(), (key, version));
+                let highest = read.runs.entry(key).or_insert(version);
+                *highest = version.max(*highest);
             }
         }
         let oldest = self.0.host.now().minus(RECEIPT_LIFETIME).nanos();
@@ -272,43 +169,39 @@ impl Shard {
         Ok(read)
     }
 
-    /// Tells other clusters again of the deletions in a namespace, or in all, as far as they are active here. Idempotent.
+    /// Sends the deletions of a namespace, or of all, to the other clusters again. Idempotent.
+    ///
+    /// A standby sends only those that were requested from it. The active cluster has the others.
     pub async fn repeat_deletions(
         &self,
         namespace_id: Option<&NamespaceId>,
     ) -> Result<(), ShardError> {
-        let mut all = read_all(&*self.0.host.deps.store.queue, self.id()).await?;
-        all.retain(|(key, _)| namespace_id.is_none_or(|id| key.namespace_id == *id));
+        let deps = &self.0.host.deps;
+        let here = deps.clusters.current_name();
+        let mut all = read_all(&*deps.store.queue, self.id()).await?;
+        all.retain(|(key, version)| {
+            let was_active = || {
+                *version != FailoverVersion::default() && deps.clusters.cluster_of(*version) == here
+            };
+            let is_active = || {
+                let namespace = deps.registry.by_id(&key.namespace_id);
+                namespace.is_some_and(|namespace| namespace.is_active_in(&here))
+            };
+            namespace_id.is_none_or(|id| key.namespace_id == *id) && (was_active() || is_active())
+        });
         let repeated = stream::iter(all).map(|(key, version)| self.repeat_deletion(key, version));
         repeated.buffer_unordered(AT_ONCE).try_collect().await
     }
 
-    /// Sends the deletion of one run again, which this cluster applied under `version`. Does nothing
-    /// if the run exists here again.
+    /// Sends one deletion again. Does nothing if the run exists here again.
     pub async fn repeat_deletion(
         &self,
         key: RunKey,
         version: FailoverVersion,
     ) -> Result<(), ShardError> {
-        let clusters = &self.0.host.deps.clusters;
-        let here = clusters.current_name();
-        // A standby repeats the deletions that it made while active. The active cluster decides on them.
-        let was_active =
-            version != FailoverVersion::default() && clusters.cluster_of(version) == here;
-        let is_ours = |namespace: &Namespace| was_active || namespace.is_active_in(&here);
-        self.repeat_deletion_if(&key, is_ours).await
-    }
-
-    /// Like [`Self::repeat_deletion`], but in any role and for any cluster's deletion.
-    pub async fn repeat_deletion_if(
-        &self,
-        key: &RunKey,
-        is_wanted: impl Fn(&Namespace) -> bool,
-    ) -> Result<(), ShardError> {
         let repeat = async |txn: &mut Txn| {
-            let is_sent = txn.namespace().is_replicated() && is_wanted(txn.namespace());
-            if is_sent && txn.peek(&key.run_id).await?.is_none() {
-                txn.repeat_deletion(&key.run_id);
+            if txn.namespace().is_replicated() && txn.peek(&key.run_id).await?.is_none() {
+                txn.send_deletion(&key.run_id, version);
             }
             Ok(())
         };

@@ -9,10 +9,9 @@ use tracing::Instrument;
 
 use crate::{
     error::{Ended, ReadError, ShardError, TxnError, UpdateError},
-    record,
     run_metrics::ScheduleCounts,
     shard::{Shard, key_of},
-    txn::{Announcement, Mode, PossibleDuplicate, Txn},
+    txn::{Mode, PossibleDuplicate, Txn},
 };
 
 /// The result of an update.
@@ -132,51 +131,6 @@ impl Shard {
             }
         };
         Ok(ended?)
-    }
-
-    /// Deletes a run with its history: branches first, so that a crash leaves the run, and with it the
-    /// reason to come again. Allowed on a standby. A run that does not exist is deleted.
-    pub async fn delete_run(&self, key: &RunKey) -> Result<(), ShardError> {
-        self.remove_run(key, None).await
-    }
-
-    pub(crate) async fn remove_run(
-        &self,
-        key: &RunKey,
-        announcement: Option<Announcement>,
-    ) -> Result<(), ShardError> {
-        // All under the lock: the store keeps shared events only for branches that it has. A reset has stored its branch before, or
-        // finds the run gone.
-        let delete = async |txn: &mut Txn| {
-            let Some(run) = txn.peek(&key.run_id).await? else {
-                return Ok(());
-            };
-            let branches = run.versions.histories.clone();
-            txn.earlier_writes().await?;
-            for history in &branches {
-                let branch = record::branch_record(self.id(), &history.branch);
-                self.0.event_cache.forget(&self.0.host, &branch.branch_id);
-                self.0
-                    .host
-                    .deps
-                    .store
-                    .history
-                    .history_delete(&branch)
-                    .await?;
-            }
-            if let Some(announcement) = announcement {
-                txn.renew_announcement(&key.run_id, announcement)?;
-            }
-            txn.delete(&key.run_id)
-        };
-        let deleted = self
-            .replicate(&key.namespace_id, &key.workflow_id, delete)
-            .await;
-        match deleted {
-            Ok(()) => Ok(()),
-            Err(TxnError::Decided(error) | TxnError::Shard(error)) => Err(error),
-            Err(other) => Err(ShardError::Unavailable(other.to_string())),
-        }
     }
 }
 

@@ -20,18 +20,18 @@ use crate::{
     shard::Shard,
 };
 
-mod announcement;
 mod current;
 mod handed_out;
 mod locked;
 mod overwrite;
 mod recent_runs;
+mod removal;
 mod staged;
 mod stored_rows;
 mod submit;
 
-pub use announcement::Announcement;
 pub use recent_runs::{DedupId, PossibleDuplicate};
+pub use removal::Announcement;
 
 use handed_out::HandedOut;
 pub(crate) use locked::Locked;
@@ -338,9 +338,8 @@ impl Txn {
         Ok(())
     }
 
-    /// Stages the replication task of a run that is gone.
-    pub(crate) fn repeat_deletion(&mut self, run_id: &RunId) {
-        let version = self.namespace.failover_version;
+    /// Stages the task that deletes a run in the other clusters.
+    pub(crate) fn send_deletion(&mut self, run_id: &RunId, version: FailoverVersion) {
         let staged = self.stage(run_id);
         staged.tasks.push(Task {
             version,

@@ -8,7 +8,7 @@
 //! and what of a losing branch is delivered again ([`reapply`]) and to which run ([`target`]).
 //! [`rejoin`] predicts the outcome before two
 //! clusters reconnect. [`repair`] decides which of two contradicting copies is replaced, and [`ledger`] what
-//! became of each write of the losing side.
+//! became of each write of the losing side. [`deletion`] decides whether a deleted run exists.
 //!
 //! Law, a property test: any arrival order of the same branches ends with equal version histories and the
 //! same current branch. No I/O, no clock, no randomness; nothing here knows where events came from.
@@ -18,6 +18,7 @@
 pub mod activity;
 pub mod batch_decision;
 pub mod branch;
+pub mod deletion;
 pub mod divergence;
 pub mod ledger;
 pub mod reapply;

@@ -131,12 +131,6 @@ pub fn arbitrate(
     })
 }
 
-/// Whether the active cluster keeps a run that another cluster deleted. It does if the run is still
-/// executing here, or if this cluster has written to it since it became active.
-pub fn survives_deletion(run: &RunFacts, is_zombie: bool, active_since: FailoverVersion) -> bool {
-    (run.open && !is_zombie) || run.last_version >= active_since
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,7 +18,7 @@ use proto_messages::temporal::api::{
 };
 use replication_ndc::{
     Absent, BatchDecision, BranchRole, Incoming, Plan, Reappliable, Target,
-    batch_decision::fork_token, reapply,
+    batch_decision::fork_token, deletion::Extent, reapply,
 };
 use replication_peer::wire::{self, EventCheck, NewRun};
 
@@ -65,6 +65,15 @@ pub(super) struct Absorbed {
 }
 
 impl Work {
+    /// How far the sender's copy is.
+    pub(super) fn extent(&self) -> Extent {
+        let last = self.items.last().copied().unwrap_or_default();
+        Extent {
+            last: (last.version, last.event_id),
+            kept: self.non_history.kept_version,
+        }
+    }
+
     fn incoming<'a>(&'a self, batch: &EventBatch) -> Incoming<'a> {
         Incoming {
             items: &self.items,

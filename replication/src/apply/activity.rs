@@ -8,7 +8,7 @@ use proto_replication::{
     meridian::replication::v1::Outcome,
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
-use replication_ndc::{Admission, Missing, activity};
+use replication_ndc::{Admission, Missing, activity, deletion::OnCopy};
 use replication_peer::wire;
 use tonic::Status;
 
@@ -17,7 +17,6 @@ use super::{
     activity_state::in_flight,
     backfill::Pulled,
     context::{Applier, ApplyTarget, Progress},
-    deleted,
     error::ApplyError,
     fence, ledger, status,
     transaction::{keep_tasks, loaded},
@@ -99,9 +98,10 @@ impl Applier {
             let writer = here.clusters.cluster_of(item.version);
             item.version.get() != 0 && writer != at.source && writer != here.name
         };
-        if !items.iter().any(is_of_third)
-            || deleted::is_too_late(txn, at, key, last.version).await?
-        {
+        if !items.iter().any(is_of_third) {
+            return Ok(());
+        }
+        if let OnCopy::Refuse(_) = self.decide_copy(txn, at, key, last.version).await? {
             return Ok(());
         }
         Err(ApplyError::Gap(Missing {

@@ -108,6 +108,7 @@ impl Claim {
 
     fn history(&mut self, history: &IncomingHistory) -> Result<(), Status> {
         self.items(&history.items)?;
+        self.highest = self.highest.max(history.non_history.kept_version);
         for batch in &history.batches {
             self.batch(batch)?;
         }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use cluster_core::{EventBatch, VersionItem};
+use cluster_core::{EventBatch, NonHistoryState, VersionItem};
 use cluster_shard::{ReadError, Shard};
 use namespaces::Namespace;
 use proto_ids::{ClusterName, RunKey};
@@ -12,7 +12,10 @@ use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_replication::temporal::server::api::adminservice::v1::{
     GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
 };
-use replication_ndc::Missing;
+use replication_ndc::{
+    Missing,
+    deletion::{Active, Peers},
+};
 use replication_peer::{
     remotes::request,
     wire::{self, EventCheck},
@@ -22,6 +25,7 @@ use tonic::{Code, Status};
 use super::{
     absorb::Work,
     context::{Applier, ApplyTarget, Progress},
+    deletion, status,
 };
 
 /// Batches in one page.
@@ -87,13 +91,20 @@ impl Applier {
             namespace,
             shard,
         };
+        // The active cluster keeps a deleted run that an operator brings back.
+        let view = deletion::view(&self.deps().clusters, &at.namespace, &at.source);
+        let tombstone = at.shard.deleted_under(&key).await.map_err(status::shard)?;
+        let mut non_history = NonHistoryState::default();
+        if tombstone.is_some() && view.active == Active::Source && view.peers == Peers::Current {
+            non_history.kept_version = view.version;
+        }
         let work = Work {
             key,
             items,
             batches,
             new_run: None,
             is_pulled: true,
-            non_history: Default::default(),
+            non_history,
             check: EventCheck::default(),
         };
         self.absorb_pulled(&at, work, &mut Progress::default())

@@ -56,8 +56,8 @@ pub(crate) struct Progress {
     pub(super) events: usize,
     /// Whether the run was missing when the task arrived.
     pub(super) creates_run: bool,
-    /// Whether this cluster had deleted that run, under an earlier version.
-    pub(super) revives_run: bool,
+    /// Whether this cluster had deleted that run, and has to resend it to an older peer.
+    pub(super) resends_run: bool,
     /// The run was deleted here, so the ledger may list events as discarded that the task brings back.
     pub(super) has_discarded: bool,
     /// The gap pulled last; the same gap again means that pulling does not close it.

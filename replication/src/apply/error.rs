@@ -2,7 +2,7 @@
 
 use cluster_core::Corrupt;
 use cluster_shard::ShardError;
-use proto_ids::{EventId, RunId, RunKey};
+use proto_ids::{EventId, FailoverVersion, RunId, RunKey};
 use proto_messages::temporal::{
     api::history::v1::HistoryEvent, server::api::errordetails::v1::RetryReplicationFailure,
 };
@@ -20,6 +20,9 @@ pub(crate) enum ApplyError {
     /// The batch would drop these buffered events, which have to be reapplied first.
     #[error("{} buffered events are not in the next batch", .0.len())]
     PassedOver(Vec<HistoryEvent>),
+    /// The run is deleted here, under a version that covers the batch.
+    #[error("the run was deleted under failover version {0}")]
+    Deleted(FailoverVersion),
     /// No history explains the batch.
     #[error(transparent)]
     Refused(#[from] Refused),

@@ -52,7 +52,9 @@ fn decided(fault: ApplyError, key: &RunKey) -> Status {
         ApplyError::Refused(refused) => statuses::invalid_argument(refused.to_string()),
         ApplyError::Corrupt(corrupt) => Status::data_loss(corrupt.to_string()),
         ApplyError::Blocked(text) => statuses::unavailable(text),
-        ApplyError::PassedOver(_) => statuses::unavailable(fault.to_string()),
+        ApplyError::PassedOver(_) | ApplyError::Deleted(_) => {
+            statuses::unavailable(fault.to_string())
+        }
         ApplyError::Shard(error) => shard(error),
     }
 }

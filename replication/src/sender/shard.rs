@@ -6,7 +6,7 @@ use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader, Shard, ShardEr
 use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
 use proto_async_impl::async_impl;
 use proto_ids::{
-    ClusterName, FormatLevel, ShardId, TaskId,
+    ClusterName, FailoverVersion, FormatLevel, ShardId, TaskId,
     mutant::{self, Mutant},
 };
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
@@ -185,7 +185,7 @@ impl ShardSource {
     /// without them. Without the tombstone, missing events in an active cluster are damage.
     async fn was_erased(&self, row: &QueuedTask) -> Result<bool, SourceError> {
         Ok(hydrate::is_on_no_branch(&self.shard, row).await?
-            && self.shard.deleted_under(&row.run.run_id).await? >= Some(row.task.version))
+            && self.shard.deleted_under(&row.run).await? >= Some(row.task.version))
     }
 
     /// Whether a repair has replaced the row's events. It reapplied them and resent the run.
@@ -204,16 +204,20 @@ impl ShardSource {
         let copies = copies.map_err(|error| SourceError::Unavailable(error.to_string()))?;
         Ok(!copies.is_empty())
     }
-}
 
-/// Adapts a deletion for a Temporal cluster. The row has the version under which the run was
-/// deleted, but Temporal 1.33 expects that of the run's last write, and skips the task if they
-/// differ. Its standbys apply a deletion without a version, as those of earlier releases do.
-fn clear_deletion_version(task: &mut ReplicationTask) {
-    if task.task_type() == ReplicationTaskType::DeleteExecutionTask
-        && let Some(raw) = &mut task.raw_task_info
-    {
-        raw.version = 0;
+    /// The version of a deletion that is sent for this row.
+    async fn deletion_version(&self, row: &QueuedTask) -> Result<FailoverVersion, SourceError> {
+        // Temporal 1.33 skips a deletion unless it has the version of the run's last write. Its
+        // standbys apply one without a version, as those of earlier releases do.
+        if self.is_for_temporal {
+            return Ok(FailoverVersion::default());
+        }
+        if row.task.kind == TaskKind::ReplicateDelete {
+            return Ok(row.task.version);
+        }
+        // The row's events are erased, and the deletion that erased them may be a later one.
+        let tombstone = self.shard.deleted_under(&row.run).await?;
+        Ok(tombstone.unwrap_or_default().max(row.task.version))
     }
 }
 
@@ -277,10 +281,11 @@ impl TaskSource for ShardSource {
         if latest::is_superseded(row, message.as_ref()) && self.is_confirmed_by(row, cluster) {
             message = Box::pin(latest::message(&self.shard, row)).await?;
         }
-        if self.is_for_temporal
-            && let Some(task) = &mut message
+        if let Some(task) = &mut message
+            && task.task_type() == ReplicationTaskType::DeleteExecutionTask
+            && let Some(raw) = &mut task.raw_task_info
         {
-            clear_deletion_version(task);
+            raw.version = Box::pin(self.deletion_version(row)).await?.get();
         }
         Ok(message.filter(|task| !is_report(task) || self.keeps_unwritten_requests(cluster)))
     }

@@ -150,11 +150,7 @@ impl ReplicationHost {
         // peer asks for digests.
         if let Err(Unknown::End(end)) = &range
             && digests != Digests::None
-            && Some(end.version)
-                <= shard
-                    .deleted_under(&key.run_id)
-                    .await
-                    .map_err(status::shard)?
+            && Some(end.version) <= shard.deleted_under(key).await.map_err(status::shard)?
         {
             return Err(Status::not_found(
                 "the events were deleted with an earlier copy of the run",

@@ -7,10 +7,10 @@ use replication_peer::{ledger::LedgerStore, wire::ErasedEvents};
 
 use crate::{
     forms::Stream,
-    losing_side::deliver,
+    losing_side::{deliver, exchange},
     reapplying::RUN,
     scrub::{self, compare, list},
-    world::{Cluster, NAMESPACE, World, key, namespace},
+    world::{Cluster, NAMESPACE, World, delete, key, namespace},
 };
 
 #[tokio::test]
@@ -21,7 +21,7 @@ async fn an_active_cluster_reports_the_erased_events_of_a_run_that_came_back() {
     deliver(west, east).await;
     west.signal("wf", RUN, "erased").await;
     let shard = west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
 
     world.fail_over("east", 2);
     east.signal("wf", RUN, "kept").await;
@@ -49,7 +49,7 @@ async fn a_task_is_skipped_if_a_deletion_has_erased_the_events_before_it() {
     }
     let after_gap = Stream::all(west, east).await.pop();
     let shard = west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
 
     world.fail_over("east", 2);
     east.signal("wf", RUN, "kept").await;
@@ -67,76 +67,125 @@ async fn a_task_is_skipped_if_a_deletion_has_erased_the_events_before_it() {
     assert!(east.read("wf", RUN, |_| ()).await.is_some());
 }
 
-#[tokio::test]
-async fn a_standby_forwards_a_deletion_that_is_older_than_the_last_failover() {
-    for (version, is_forwarded) in [(1, false), (11, true)] {
-        let world = World::new(1, 1).await;
-        let (west, east) = (&world.west, &world.east);
-        west.start("wf", RUN).await;
-        deliver(west, east).await;
-        let shard = west.shard("wf").await;
-        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
-        shard.repeat_deletions(None).await.unwrap();
+/// Deletes the run in a cluster as requested under `version`, and queues the deletion.
+async fn delete_and_send(cluster: &Cluster, version: i64) {
+    let (shard, run) = (cluster.shard("wf").await, key("wf", RUN));
+    let deleted = shard.delete_run_for_good(&run, version.into()).await;
+    deleted.unwrap();
+    shard.repeat_deletion(run, version.into()).await.unwrap();
+}
 
-        let mut of_three = namespace("west", version);
-        of_three.clusters.push("north".into());
-        west.registry.set(vec![of_three.clone()]);
-        east.registry.set(vec![of_three]);
-        deliver(west, east).await;
-
-        assert!(east.read("wf", RUN, |_| ()).await.is_none());
-        let tasks = Stream::all(east, west).await;
-        let mut types = tasks.iter().map(|task| task.task_type());
-        let has_deletion = types.any(|it| it == ReplicationTaskType::DeleteExecutionTask);
-        assert_eq!(has_deletion, is_forwarded, "version {version}");
-    }
+async fn last_version(cluster: &Cluster) -> Option<i64> {
+    let version = cluster.read("wf", RUN, |run| run.last_version().get());
+    version.await
 }
 
 #[tokio::test]
-async fn a_late_deletion_waits_until_the_active_cluster_responds() {
-    let east = apply_late_deletion_without_active_cluster(true).await;
-    // Only a cluster that still has the run forwards its deletion.
-    assert!(east.read("wf", RUN, |_| ()).await.is_some());
+async fn a_deletion_that_is_carried_out_late_keeps_the_last_copy_of_a_later_write() {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    world.fail_over("east", 2);
+    east.signal("wf", RUN, "later").await;
+    world.fail_over("west", 11);
+
+    delete_and_send(west, 1).await;
+    exchange(west, east).await;
+
+    assert_eq!(last_version(east).await, Some(2));
+    assert_eq!(last_version(west).await, Some(2));
 }
 
 #[tokio::test]
-async fn a_late_deletion_that_has_removed_the_run_waits_for_the_active_cluster_too() {
-    apply_late_deletion_without_active_cluster(false).await;
+async fn a_kept_run_returns_although_its_keeper_is_a_standby_again() {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    delete_and_send(west, 1).await;
+    world.fail_over("east", 2);
+    deliver(west, east).await;
+    world.fail_over("west", 11);
+
+    exchange(east, west).await;
+
+    assert_eq!(last_version(east).await, Some(1));
+    assert_eq!(last_version(west).await, Some(1));
 }
 
-/// Checks that the standby, which it returns, has the deletion retried.
-async fn apply_late_deletion_without_active_cluster(has_copy: bool) -> Cluster {
-    let world = World::new(1, 1).await;
+#[tokio::test]
+async fn a_removal_keeps_a_run_whose_later_events_have_arrived_since_the_decision() {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    let (shard, run) = (west.shard("wf").await, key("wf", RUN));
+    let announcement = shard.announce_deletion(&run, 1.into()).await.unwrap();
+    world.fail_over("east", 2);
+    east.signal("wf", RUN, "later").await;
+    deliver(east, west).await;
+
+    let deleted = shard.delete_announced(&run, announcement.unwrap()).await;
+
+    deleted.unwrap();
+    assert_eq!(last_version(west).await, Some(2));
+}
+
+#[tokio::test]
+async fn a_half_removed_run_with_later_events_is_fetched_again_whole() {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    *west.faults.deletions_fail.lock() = true;
+    let (shard, run) = (west.shard("wf").await, key("wf", RUN));
+    delete(&shard, &run).await.unwrap_err();
+    *west.faults.deletions_fail.lock() = false;
+    world.fail_over("east", 2);
+    east.signal("wf", RUN, "later").await;
+    deliver(east, west).await;
+
+    shard.delete_run_for_good(&run, 1.into()).await.unwrap();
+    assert_eq!(last_version(west).await, None);
+    exchange(west, east).await;
+
+    assert_eq!(last_version(west).await, Some(2));
+    let history = shard.history(&run, None, 1.into(), 100.into(), 10).await;
+    assert_eq!(history.unwrap().batches[0].first.get(), 1);
+}
+
+#[tokio::test]
+async fn a_tombstone_does_not_cover_the_same_run_id_in_another_namespace() {
+    let world = World::of_this_release().await;
+    world.west.start("wf", RUN).await;
+    delete_and_send(&world.west, 1).await;
+
+    let shard = world.west.shard("wf").await;
+    let restored = proto_ids::RunKey::new("copy", "wf", RUN);
+    assert_eq!(shard.deleted_under(&restored).await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn a_standby_applies_a_late_deletion_while_the_active_cluster_is_down() {
+    let world = World::of_this_release().await;
     let (west, east) = (world.west, world.east);
     west.start("wf", RUN).await;
     deliver(&west, &east).await;
-    let shard = west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
-    shard.repeat_deletions(None).await.unwrap();
-    let deletion = Stream::all(&west, &east).await.pop().unwrap();
-    assert_eq!(
-        deletion.task_type(),
-        ReplicationTaskType::DeleteExecutionTask
-    );
-    if !has_copy {
-        let shard = east.shard("wf").await;
-        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
-    }
-
-    let mut of_three = namespace("west", 11);
-    of_three.clusters.push("north".into());
-    east.registry.set(vec![of_three]);
+    delete_and_send(&west, 1).await;
+    let deletion = Stream::all(&west, &east).await.pop();
+    east.registry.set(vec![namespace("west", 11)]);
     west.stop().await;
+
     let request = ApplyRequest {
         shard_id: 1,
         source_cluster: "west".into(),
-        task: Some(deletion),
+        task: deletion,
         ..Default::default()
     };
+    east.client.apply(request).await.unwrap();
 
-    let error = east.client.apply(request).await.unwrap_err();
-    assert_eq!(error.code(), tonic::Code::Unavailable, "{error}");
-    east
+    assert_eq!(last_version(&east).await, None);
 }
 
 #[tokio::test]
@@ -151,7 +200,7 @@ async fn only_their_writer_gets_the_events_of_a_deleted_run_listed() {
         west.signal("wf", RUN, "late").await;
         world.fail_over("east", 12);
         let shard = east.shard("wf").await;
-        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+        delete(&shard, &key("wf", RUN)).await.unwrap();
 
         deliver(west, east).await;
 
@@ -168,7 +217,7 @@ async fn a_deletion_that_overtakes_its_run_also_holds_in_the_active_cluster() {
     west.start("wf", RUN).await;
     let start = Stream::all(west, east).await.pop().unwrap();
     let shard = west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     shard.repeat_deletions(None).await.unwrap();
     let deletion = Stream::all(west, east).await.pop().unwrap();
 
@@ -197,10 +246,7 @@ async fn the_active_cluster_repeats_the_deletion_of_a_run_that_a_comparison_show
         deliver(west, east).await;
         // East applied a deletion that west forgot when its database was restored.
         let shard = east.shard("wf").await;
-        shard
-            .delete_run_for_good(&key("wf", scrub::RUN))
-            .await
-            .unwrap();
+        delete(&shard, &key("wf", scrub::RUN)).await.unwrap();
         if is_continued {
             world.fail_over("west", 11);
             west.signal("wf", scrub::RUN, "later").await;
@@ -218,13 +264,13 @@ async fn the_active_cluster_repeats_the_deletion_of_a_run_that_a_comparison_show
 
 #[tokio::test]
 async fn the_active_cluster_repeats_the_deletion_of_a_run_whose_events_it_discards() {
-    for (is_continued, is_repeated) in [(false, true), (true, false)] {
+    for is_continued in [false, true] {
         let world = World::new(1, 1).await;
         let (west, east) = (&world.west, &world.east);
         west.start("wf", RUN).await;
         deliver(west, east).await;
         let shard = east.shard("wf").await;
-        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+        delete(&shard, &key("wf", RUN)).await.unwrap();
         west.signal("wf", RUN, "kept").await;
         let request = ApplyRequest {
             shard_id: 1,
@@ -241,10 +287,8 @@ async fn the_active_cluster_repeats_the_deletion_of_a_run_whose_events_it_discar
         let response = east.client.apply(request).await.unwrap();
 
         assert_eq!(response.outcome(), Outcome::Skipped);
-        let tasks = Stream::all(east, west).await;
-        let mut types = tasks.iter().map(|task| task.task_type());
-        let has_deletion = types.any(|it| it == ReplicationTaskType::DeleteExecutionTask);
-        assert_eq!(has_deletion, is_repeated);
+        deliver(east, west).await;
+        assert_eq!(last_version(west).await, is_continued.then_some(11));
     }
 }
 
@@ -261,7 +305,7 @@ async fn a_standby_that_missed_a_deleted_run_has_no_current_run_either() {
     deliver(west, east).await;
     start_and_close(west, RUN).await;
     let shard = west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     let earlier_tasks = Stream::all(west, east).await.len();
 
     let difference = compare(west, list(east, false).await).await;
@@ -287,7 +331,7 @@ async fn the_deletion_of_an_earlier_run_leaves_the_current_one() {
     start_and_close(west, RUN).await;
     start_and_close(west, scrub::RUN).await;
     let shard = west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     shard.repeat_deletions(None).await.unwrap();
 
     deliver(west, east).await;
@@ -301,7 +345,7 @@ async fn a_deletion_has_a_version_only_for_a_meridian_peer() {
         let world = World::new(1, 1).await;
         world.west.start("wf", RUN).await;
         let shard = world.west.shard("wf").await;
-        shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+        delete(&shard, &key("wf", RUN)).await.unwrap();
         shard.repeat_deletions(None).await.unwrap();
 
         let mut tasks = Stream::all_as(&world.west, &world.east, is_meridian).await;

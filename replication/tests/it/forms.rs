@@ -38,7 +38,7 @@ use crate::{
     reapplying::{OTHER, RUN},
     resets::reset_to,
     two_clusters::{by_state, continue_as_new, equal, schedule_activity, signals},
-    world::{Cluster, NAMESPACE, World, key, namespace, until},
+    world::{Cluster, NAMESPACE, World, delete, key, namespace, until},
 };
 
 /// A stream, read by hand.
@@ -628,7 +628,7 @@ async fn a_zombie_whose_winner_was_deleted_is_terminated() {
     })
     .await;
     let shard = east.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", WINNER)).await.unwrap();
+    delete(&shard, &key("wf", WINNER)).await.unwrap();
     crate::reapply_task::reload_and_run_tasks(east).await;
 
     let _west_pulls = west.pull().await;

@@ -53,7 +53,7 @@ pub async fn deliver(from: &Cluster, to: &Cluster) {
     }
 }
 
-async fn exchange(first: &Cluster, second: &Cluster) {
+pub async fn exchange(first: &Cluster, second: &Cluster) {
     for _ in 0..2 {
         deliver(first, second).await;
         deliver(second, first).await;

@@ -30,7 +30,7 @@ use proto_replication::{
 
 use crate::{
     resets::reset_to,
-    world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until},
+    world::{Cluster, NAMESPACE, Pulling, World, delete, key, namespace, outline, until},
 };
 
 pub const RUN: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
@@ -107,7 +107,7 @@ async fn a_run_that_the_winner_has_deleted_does_not_come_back_with_the_losers_ev
     let world = apart().await;
     world.west.signal("wf", RUN, "late").await;
     let shard = world.east.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     let late = crate::forms::Stream::all(&world.west, &world.east).await;
     assert!(!late.is_empty());
     for task in &late {
@@ -134,7 +134,7 @@ async fn a_standby_does_not_bring_a_partial_cluster_a_run_of_whose_deletion_that
     world.west.start("wf", RUN).await;
     world.east.registry.set(vec![partial("west", 1)]);
     let shard = world.east.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     world.east.registry.set(vec![partial("east", 2)]);
     let late = crate::forms::Stream::all(&world.west, &world.east).await;
     crate::forms::apply(&world, &late[0]).await.unwrap();
@@ -149,7 +149,7 @@ async fn a_deletion_that_overtakes_its_run_on_another_stream_is_remembered() {
     failed_over.clusters.push("north".into());
     world.east.registry.set(vec![failed_over]);
     let shard = world.east.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     let late = crate::forms::Stream::all(&world.west, &world.east).await;
     crate::forms::apply(&world, &late[0]).await.unwrap();
     assert_eq!(status(&world.east, RUN).await, None);

@@ -18,7 +18,7 @@ use crate::{
     losing_side::deliver,
     reapplying::{OTHER, RUN},
     two_clusters::equal,
-    world::{Cluster, World, key, namespace},
+    world::{Cluster, World, delete, key, namespace},
 };
 
 /// Resets the current run in a cluster, as the history service does it.
@@ -293,7 +293,7 @@ async fn a_reset_run_that_arrives_as_a_zombie_is_checked() {
     assert_eq!(own_from(&world).await, 4);
 
     let shard = east.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", WINNER)).await.unwrap();
+    delete(&shard, &key("wf", WINNER)).await.unwrap();
     crate::reapply_task::reload_and_run_tasks(east).await;
     crate::world::until("the check has terminated the zombie", || async {
         east.read("wf", OTHER, MutableState::is_running).await == Some(false)

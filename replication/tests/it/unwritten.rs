@@ -23,7 +23,7 @@ use crate::{
     losing_side::{deliver, start_attempt},
     reapplying::RUN,
     two_clusters::{continue_as_new, equal, schedule_activity, signals},
-    world::{Cluster, World, key, namespace},
+    world::{Cluster, World, delete, key, namespace},
 };
 
 /// West has buffered two signals without request ids, and east has received them.
@@ -219,7 +219,7 @@ async fn a_deposed_cluster_repeats_its_own_deletions_for_a_peer_that_missed_task
     world.west.ask(&key("wf", RUN), Terminate::default()).await;
     deliver(&world.west, &world.east).await;
     let shard = world.west.shard("wf").await;
-    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    delete(&shard, &key("wf", RUN)).await.unwrap();
     world.west.forget_backlog("wf", "east/1").await;
 
     world.fail_over("east", 2);
@@ -238,8 +238,12 @@ async fn a_deletion_is_sent_again_if_a_retried_request_has_followed_it() {
         world.west.start("wf", RUN).await;
         world.west.ask(&run, Terminate::default()).await;
         let shard = world.west.shard("wf").await;
-        let announcement = shard.announce_deletion(&run).await.unwrap().unwrap();
-        let tombstone = shard.deleted_under(&run.run_id).await.unwrap();
+        let announcement = shard
+            .announce_deletion(&run, 1.into())
+            .await
+            .unwrap()
+            .unwrap();
+        let tombstone = shard.deleted_under(&run).await.unwrap();
         assert!(
             tombstone.is_some(),
             "a crash must not hide the announcement"
@@ -286,7 +290,7 @@ async fn with_interrupted_deletion() -> World {
     });
     requested.await.unwrap();
     *world.west.faults.deletions_fail.lock() = true;
-    shard.delete_run_for_good(&run).await.unwrap_err();
+    delete(&shard, &run).await.unwrap_err();
     world
 }
 

@@ -37,7 +37,7 @@ use cluster_shard::{
 use futures::future::BoxFuture;
 use namespaces::{ClusterInfo, Clusters, Manager, ManagerOptions, Namespace, Registry};
 use prost::Message;
-use proto_ids::{NamespaceId, RunId, RunKey};
+use proto_ids::{NamespaceId, Release, RunId, RunKey};
 use proto_messages::temporal::api::{
     command::v1::Command,
     common::v1::{Callback, WorkflowExecution, WorkflowType},
@@ -162,6 +162,15 @@ pub fn namespace(active: &str, version: i64) -> Namespace {
         retention: Duration::from_secs(86_400),
         ..Default::default()
     }
+}
+
+/// Removes a run as if a client had just asked for that, but sends nothing.
+pub async fn delete(shard: &Shard, key: &RunKey) -> Result<(), cluster_shard::ShardError> {
+    let version = async |txn: &mut cluster_shard::Txn| {
+        Ok::<_, cluster_shard::ShardError>(txn.namespace().failover_version)
+    };
+    let version = shard.replicate(&key.namespace_id, &key.workflow_id, version);
+    shard.delete_run_for_good(key, version.await.unwrap()).await
 }
 
 /// Opens a port on the test's network.
@@ -349,20 +358,26 @@ async fn cluster(
 impl World {
     /// West with `west` shards and east with `east`; the namespace is active in west. Nothing is pulled yet.
     pub async fn new(west: i32, east: i32) -> Self {
-        Self::of(west, east, false).await
+        Self::of(west, east, false, None).await
     }
 
     /// The same, with an east that offers other clusters no more than a Temporal Server does.
     pub async fn beside_temporal(west: i32, east: i32) -> Self {
-        Self::of(west, east, true).await
+        Self::of(west, east, true, None).await
     }
 
-    async fn of(west: i32, east: i32, is_temporal: bool) -> Self {
+    /// Two clusters with one shard, which know that the other one runs this release.
+    pub async fn of_this_release() -> Self {
+        Self::of(1, 1, false, Some(Release::clone(&env().release))).await
+    }
+
+    async fn of(west: i32, east: i32, is_temporal: bool, release: Option<Release>) -> Self {
         let at_west = listen().await;
         let at_east = listen().await;
         let address = |l: &Listener| l.address().to_string();
-        let west_info = info("west", 1, west, address(&at_west));
-        let east_info = info("east", 2, east, address(&at_east));
+        let mut west_info = info("west", 1, west, address(&at_west));
+        let mut east_info = info("east", 2, east, address(&at_east));
+        (west_info.release, east_info.release) = (release.clone(), release);
         Self {
             west: cluster(at_west, west_info.clone(), east_info.clone(), false).await,
             east: cluster(at_east, east_info, west_info, is_temporal).await,

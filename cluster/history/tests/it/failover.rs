@@ -165,7 +165,7 @@ async fn with_requested_deletion(has_announced: bool) -> World {
 
     world.fail_over("there", 2);
     if has_announced {
-        shard.announce_deletion(&key).await.unwrap();
+        shard.announce_deletion(&key, 2.into()).await.unwrap();
     }
     let receive = async |txn: &mut Txn| {
         let run = txn.run(&key.run_id).await?.unwrap();

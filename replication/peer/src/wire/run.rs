@@ -54,6 +54,7 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             .collect(),
         repair_time: run.execution_info.repair_time.nanos(),
         deletion_version: run.execution_info.deletion_version.get(),
+        kept_version: run.execution_info.kept_version.get(),
         buffered: run.buffered_events().map(buffered_to_wire),
         receipts: receipts.clone(),
         receipts_version: receipts.first().map_or(0, |_| run.last_version().get()),
@@ -84,6 +85,7 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
         base: state.base.as_ref().map(BaseRun::from_replica),
         repair_time: Timestamp::from_nanos(state.repair_time),
         deletion_version: state.deletion_version.into(),
+        kept_version: state.kept_version.into(),
         receipts: RemoteReceipts {
             receipts: state.receipts.clone(),
             last_version: state.receipts_version.into(),

@@ -87,7 +87,7 @@ impl Placement {
 pub(crate) async fn may_have_discarded(at: &ApplyTarget, work: &Work) -> Result<bool, ApplyError> {
     let is_older = |first: &VersionItem| first.version < at.namespace.failover_version;
     Ok(work.items.first().is_some_and(is_older)
-        && at.shard.deleted_under(&work.key.run_id).await?.is_some())
+        && at.shard.deleted_under(&work.key).await?.is_some())
 }
 
 /// Stages a revision of the entries of the run's workflow id, if the run exists.

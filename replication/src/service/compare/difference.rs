@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 use cluster_core::{BranchDigest, MutableState, VersionHistory, VersionItem};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::{StreamExt, TryStreamExt, stream};
-use proto_ids::{
-    FailoverVersion, FormatLevel, NamespaceId, RunKey, ShardId,
-    mutant::{self, Mutant},
-};
+use proto_ids::{FailoverVersion, FormatLevel, NamespaceId, RunKey, ShardId};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 use proto_replication::meridian::replication::v1::{
     CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
 };
-use replication_ndc::{RunFacts, branch};
+use replication_ndc::{
+    RunFacts, branch,
+    deletion::{Active, OnCopy, View, on_copy},
+};
 use replication_peer::wire;
 use tonic::Status;
 
@@ -26,7 +26,7 @@ use super::{
     state,
 };
 use crate::{
-    apply::{pointer, status},
+    apply::{deletion, pointer, status},
     service::{ReplicationHost, run_key},
 };
 
@@ -38,8 +38,8 @@ struct Comparison<'a> {
     their_items: Vec<VersionItem>,
     /// The failover version that this cluster writes under, if it is active.
     own_version: Option<FailoverVersion>,
-    /// The namespace's failover version, whichever cluster is active.
-    version: Option<FailoverVersion>,
+    /// The namespace, if this cluster has it.
+    view: Option<View>,
     /// Whether every Meridian peer resends the activities of a closed run.
     compares_closed: bool,
 }
@@ -84,9 +84,17 @@ impl ReplicationHost {
         }
         let here = self.deps.clusters.current_name();
         let namespace = self.deps.registry.by_id(&NamespaceId::new(namespace_id));
-        let version = namespace
-            .as_ref()
-            .map(|namespace| namespace.failover_version);
+        // A request does not name its sender. Taking it for the active cluster deletes the least.
+        let view = namespace.as_ref().map(|namespace| {
+            let view = deletion::view(&self.deps.clusters, namespace, &namespace.active_cluster);
+            match namespace.is_active_in(&here) {
+                true => View {
+                    active: Active::Here,
+                    ..view
+                },
+                false => view,
+            }
+        });
         let compares_closed = (namespace.as_ref())
             .is_some_and(|namespace| self.deps.clusters.all_reached(namespace, FormatLevel::V5));
         let active = namespace.filter(|namespace| namespace.is_active_in(&here));
@@ -99,7 +107,7 @@ impl ReplicationHost {
                     theirs: &theirs,
                     their_items: wire::items_from_wire(&theirs.items),
                     own_version,
-                    version,
+                    view,
                     compares_closed,
                 };
                 comparison.run().await
@@ -151,31 +159,28 @@ impl Comparison<'_> {
         )
     }
 
-    /// Sends the run's deletion again if this cluster is active and has deleted all that the other
-    /// cluster has of it. That cluster missed the deletion, or forgot it in a restore, and only its
-    /// comparison shows that: this cluster's own comparisons start from the runs that it has.
+    /// Sends the run's deletion again if this cluster would refuse the other cluster's copy. That
+    /// cluster missed the deletion, or forgot it in a restore, and only its comparison shows that:
+    /// this cluster's own comparisons start from the runs that it has.
     async fn repeat_deletion(&self) -> Result<(), ShardError> {
-        let Some(last) = self.their_items.last() else {
+        let (Some(last), Some(view)) = (self.their_items.last(), self.view) else {
             return Ok(());
         };
-        // This repair would hide the mutant from the checkers.
-        if self.shard.is_held(&self.key.namespace_id) || mutant::is(Mutant::EarlyDeletionForgotten)
-        {
+        if self.shard.is_held(&self.key.namespace_id) {
             return Ok(());
         }
-        match self.shard.deleted_under(&self.key.run_id).await? {
-            Some(version) if last.version <= version => {
-                self.shard.repeat_deletion(self.key.clone(), version).await
-            }
-            _ => Ok(()),
+        let tombstone = self.shard.deleted_under(&self.key).await?;
+        match on_copy(last.version, tombstone, view) {
+            OnCopy::Refuse(version) => self.shard.repeat_deletion(self.key.clone(), version).await,
+            OnCopy::Accept | OnCopy::AcceptAndResend => Ok(()),
         }
     }
 
     /// Ignores a tombstone from before the last failover, after which the run may have been resent.
     async fn has_tombstone(&self) -> Result<bool, Status> {
-        let deleted_under = Box::pin(self.shard.deleted_under(&self.key.run_id)).await;
+        let deleted_under = Box::pin(self.shard.deleted_under(&self.key)).await;
         let deleted_under = deleted_under.map_err(status::shard)?;
-        Ok(deleted_under.is_some() && deleted_under == self.version)
+        Ok(deleted_under.is_some() && deleted_under == self.view.map(|view| view.version))
     }
 
     async fn difference(&self) -> Result<Option<Difference>, ReadError> {

@@ -1,7 +1,7 @@
 //! Removes a run: when a client asked for it, and when retention has passed.
 
 use namespaces::FINAL_BACKUP_WITHIN;
-use proto_ids::{RunKey, Timestamp};
+use proto_ids::{FailoverVersion, RunKey, Timestamp};
 
 use cluster_archive::Trigger;
 use cluster_core::{MutableState, Task};
@@ -20,13 +20,13 @@ use crate::queue::{
 /// The reason of a deletion.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// A client: other clusters delete their copies too.
-    Asked,
+    /// A client asked under this failover version: other clusters delete their copies too.
+    Asked(FailoverVersion),
     /// Time: each cluster decides for its own copy.
     Retention,
 }
 
-/// A client asked this cluster for it.
+/// A client asked this cluster for it, or this cluster has taken over another one's deletion.
 pub async fn requested(
     deps: &ExecutorDeps,
     shard: &Shard,
@@ -34,12 +34,25 @@ pub async fn requested(
     mode: ExecutionMode,
 ) -> Outcome {
     // The request may never have been confirmed. The cluster that took over deletes the run if it
-    // was, and otherwise has this cluster discard the request.
+    // was, and otherwise has this cluster discard the request. Only a confirmed one has a tombstone.
+    let version = task.task.version;
     let namespace = deps.registry.by_id(&task.run.namespace_id);
-    if namespace.is_some_and(|namespace| namespace.is_fenced(task.task.version)) {
-        return inherited(deps, shard, task, mode).await;
+    if namespace.is_some_and(|namespace| namespace.is_fenced(version)) {
+        match has_begun(shard, &task.run, version).await {
+            Ok(true) => {}
+            Ok(false) => return inherited(deps, shard, task, mode).await,
+            Err(outcome) => return outcome,
+        }
     }
-    carry_out(deps, shard, task, mode).await
+    carry_out(deps, shard, task, version, mode).await
+}
+
+/// Whether this cluster has begun to carry out the deletion. Others may have removed their copies.
+async fn has_begun(shard: &Shard, run: &RunKey, version: FailoverVersion) -> Result<bool, Outcome> {
+    match shard.deleted_under(run).await {
+        Ok(tombstone) => Ok(Some(version) <= tombstone),
+        Err(error) => Err(after_read(ReadError::Shard(error))),
+    }
 }
 
 /// Removes the run. Its parent, children and callbacks are notified first.
@@ -47,6 +60,7 @@ async fn carry_out(
     deps: &ExecutorDeps,
     shard: &Shard,
     task: &QueuedTask,
+    version: FailoverVersion,
     mode: ExecutionMode,
 ) -> Outcome {
     let failover_version = || {
@@ -54,6 +68,13 @@ async fn carry_out(
         namespace.map(|namespace| namespace.failover_version)
     };
     let version_before = failover_version();
+    if Some(version) < version_before {
+        match shard.is_later_than(&task.run, version).await {
+            Ok(true) => return drop_superseded(shard, &task.run, version).await,
+            Ok(false) => {}
+            Err(error) => return after_read(ReadError::Shard(error)),
+        }
+    }
     if mode == ExecutionMode::Active {
         if waits_for_backup(deps, shard, task).await {
             return Outcome::Retry(LATER);
@@ -62,19 +83,13 @@ async fn carry_out(
             Outcome::Done => {}
             outcome => return outcome,
         }
-    } else {
-        match is_superseded(shard, task).await {
-            Ok(true) => return Outcome::Done,
-            Ok(false) => {}
-            Err(error) => return after_read(error),
-        }
     }
     match owed::settle(deps, shard, &task.run, mode).await {
         Outcome::Done => {}
         outcome => return outcome,
     }
     let removal = shard.begin_removal();
-    let outcome = remove(shard, &task.run, Cause::Asked).await;
+    let outcome = remove(shard, &task.run, Cause::Asked(version)).await;
     let is_active = mode == ExecutionMode::Active && failover_version() == version_before;
     if is_active {
         removal.finish_without_loss();
@@ -105,16 +120,13 @@ async fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask)
         || (accepted_under.await).map_or(true, |version| version == namespace.failover_version)
 }
 
-/// Whether a later active cluster has continued the run since the request. That cluster keeps the
-/// run, so a standby that removed it would be missing confirmed writes until they were resent.
-async fn is_superseded(shard: &Shard, task: &QueuedTask) -> Result<bool, ReadError> {
-    let requested_under = task.task.version;
-    if shard.read(&task.run, MutableState::last_version).await? <= requested_under {
-        return Ok(false);
-    }
-    // A removal that has stored its tombstone may have erased events already, so it must finish.
-    let tombstone = shard.deleted_under(&task.run.run_id).await;
-    Ok(tombstone.map_err(ReadError::Shard)? < Some(requested_under))
+/// Ends a deletion whose run a later active cluster has continued. The shard keeps that run, unless
+/// an interrupted removal has erased its earlier events.
+async fn drop_superseded(shard: &Shard, run: &RunKey, version: FailoverVersion) -> Outcome {
+    let removal = shard.begin_removal();
+    let deleted = shard.delete_run_for_good(run, version).await;
+    removal.finish_with_loss();
+    deleted.map_or(Outcome::Retry(SOON), |()| Outcome::Done)
 }
 
 /// Another cluster acknowledged the deletion. A standby waits for that cluster to carry it out,
@@ -134,15 +146,13 @@ pub async fn inherited(
         Err(error) => return after_read(error),
     };
     if mode == ExecutionMode::Standby {
-        // A removal that this cluster began while it was active must finish, because the active
-        // cluster may have deleted its copy already.
-        match shard.deleted_under(&task.run.run_id).await {
-            Ok(begun_under) if Some(version) <= begun_under => {}
-            Ok(_) => return Outcome::Park,
-            Err(error) => return after_read(ReadError::Shard(error)),
+        match has_begun(shard, &task.run, version).await {
+            Ok(true) => {}
+            Ok(false) => return Outcome::Park,
+            Err(outcome) => return outcome,
         }
     }
-    carry_out(deps, shard, task, mode).await
+    carry_out(deps, shard, task, version, mode).await
 }
 
 /// Its retention has passed. A standby keeps it while an open run has not heard of its end: after a cut that outlasts the
@@ -238,21 +248,27 @@ pub async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
             ms.is_running() && !info.zombie,
             ms.wall_start_time(),
             ms.wall_time(info.close_time),
+            ms.copy_version(),
         )
     };
     // A copy that is open in another cluster would go on after a failover, and once the run is gone no comparison finds it.
-    let end = match shard.read(run, look).await {
+    let (end, own_version) = match shard.read(run, look).await {
         // It was replicated back to life; only its end may remove it.
         Ok((true, ..)) if cause == Cause::Retention => return Outcome::Done,
         Ok((true, ..)) => return Outcome::Retry(LATER),
-        Ok((false, started, closed)) => {
-            shard.replication_end_of(&run.namespace_id, started, closed)
-        }
+        Ok((false, started, closed, version)) => (
+            shard.replication_end_of(&run.namespace_id, started, closed),
+            version,
+        ),
         Err(error) => return after_read(error),
     };
+    let version = match cause {
+        Cause::Asked(version) => version,
+        Cause::Retention => own_version,
+    };
     let mut announcement = None;
-    if cause == Cause::Asked || end == EndOfRun::GivenUp {
-        match shard.announce_deletion(run).await {
+    if cause != Cause::Retention || end == EndOfRun::GivenUp {
+        match shard.announce_deletion(run, version).await {
             Ok(stored) => announcement = stored,
             Err(TxnError::NamespaceNotFound(_)) => {}
             Err(_) => return Outcome::Retry(SOON),
@@ -261,7 +277,7 @@ pub async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
     let deleted = match (announcement, cause, end) {
         (Some(announcement), ..) => shard.delete_announced(run, announcement).await,
         (None, Cause::Retention, EndOfRun::NotOwed) => shard.delete_run(run).await,
-        (None, ..) => shard.delete_run_for_good(run).await,
+        (None, ..) => shard.delete_run_for_good(run, version).await,
     };
     match deleted {
         Ok(()) => Outcome::Done,

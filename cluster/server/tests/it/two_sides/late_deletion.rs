@@ -10,7 +10,6 @@ use schema_store::{
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},
 };
-use tokio::sync::oneshot;
 
 use super::{
     losing_side::{cut, heal, take_over},
@@ -18,14 +17,15 @@ use super::{
 };
 use crate::cluster::{register, start_with_worker, start_with_worker_on, stop, until};
 
-/// Holds the next write of a tombstone, and fails it when the sender is dropped.
+/// Refuses to store tombstones, and counts the attempts, while it has a count.
 #[derive(Default)]
-struct HeldTombstone(Mutex<Option<oneshot::Receiver<()>>>);
+struct RefusedTombstones(Mutex<Option<usize>>);
 
-impl Observer for HeldTombstone {
+impl Observer for RefusedTombstones {
     fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
-        let released = self.0.lock().take_if(|_| operation == "EnqueueMessage")?;
-        Some(released.map(|_| Fate::Refused).boxed())
+        let mut refused = self.0.lock();
+        *refused.as_mut().filter(|_| operation == "EnqueueMessage")? += 1;
+        Some(async { Fate::Refused }.boxed())
     }
 
     fn called(&self, _: Part, _: &'static str, _: Duration, _: Option<Failure>) {}
@@ -34,7 +34,7 @@ impl Observer for HeldTombstone {
 #[tokio::test]
 async fn the_old_cluster_keeps_a_run_that_the_new_one_has_continued() {
     simulate();
-    let held = Arc::new(HeldTombstone::default());
+    let held = Arc::new(RefusedTombstones::default());
     let west =
         start_with_worker_on("west", observed(MemoryStore::new().store(), held.clone())).await;
     let east = start_with_worker("east", |_| {}).await;
@@ -45,8 +45,7 @@ async fn the_old_cluster_keeps_a_run_that_the_new_one_has_continued() {
     alike(&west, &east, &["kept"]).await;
 
     cut(&west, &east).await;
-    let (release, released) = oneshot::channel();
-    *held.0.lock() = Some(released);
+    *held.0.lock() = Some(0);
     let delete = api::DeleteWorkflowExecutionRequest {
         namespace: "orders".into(),
         workflow_execution: run("kept", ""),
@@ -55,7 +54,7 @@ async fn the_old_cluster_keeps_a_run_that_the_new_one_has_continued() {
         .delete_workflow_execution(delete)
         .await
         .unwrap();
-    until("the deletion waits", async || held.0.lock().is_none()).await;
+    until("the deletion waits", async || Some(0) < *held.0.lock()).await;
     take_over(&east, &west).await;
     let terminate = api::TerminateWorkflowExecutionRequest {
         namespace: "orders".into(),
@@ -71,7 +70,7 @@ async fn the_old_cluster_keeps_a_run_that_the_new_one_has_continued() {
 
     // East cannot resend the run from now on, as if it had died.
     cut(&west, &east).await;
-    drop(release);
+    *held.0.lock() = None;
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert_eq!(west.runs().await.len(), 1);
     stop([west, east]).await;
