@@ -93,6 +93,10 @@ impl Network for SystemNetwork {
 
 fn undelayed(stream: TcpStream) -> io::Result<Socket> {
     stream.set_nodelay(true)?;
+    // The kernel would queue megabytes. On a slow link a ping then waits behind them until it times
+    // out, although the receiver reads all the time. Bytes in flight do not count.
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(&stream).set_tcp_notsent_lowat(32 << 10)?;
     Ok(Box::new(stream))
 }
 
@@ -126,5 +130,28 @@ impl Datagrams for UdpSocket {
 impl fmt::Debug for dyn Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Network")
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use tokio::{io::AsyncWriteExt, time::timeout};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_socket_queues_little_that_it_cannot_send() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        socket2::SockRef::from(&listener)
+            .set_recv_buffer_size(16 << 10)
+            .unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let mut socket = undelayed(stream.unwrap()).unwrap();
+        let mut queued = 0;
+        let patience = std::time::Duration::from_millis(200);
+        while let Ok(written) = timeout(patience, socket.write(&[0; 4096])).await {
+            queued += written.unwrap();
+        }
+        assert!(queued < 200_000, "{queued} bytes");
     }
 }
