@@ -235,3 +235,41 @@ async fn a_query_that_cannot_be_answered_fails_the_job() {
     assert_eq!(end.event_type(), EventType::WorkflowExecutionFailed);
     assert_eq!(describe(&world, "job").await.state(), State::Failed);
 }
+
+#[tokio::test]
+async fn a_termination_by_query_ends_chains_that_continue_during_the_job() {
+    use proto_messages::temporal::api::{
+        command::v1::command::Attributes::ContinueAsNewWorkflowExecutionCommandAttributes as Continue,
+        enums::v1::CommandType,
+    };
+    const TERMINATED: EventType = EventType::WorkflowExecutionTerminated;
+    let world = World::with(vec![(
+        "history.workflowIdReuseMinimalInterval",
+        "0s".into(),
+    )])
+    .await;
+    world.start("chain").await;
+    let task = world.poll().await;
+    // They are listed before the chain, and keep the job busy for more than a step.
+    let ids = start_workflows(&world).await;
+    let job = api::StartBatchOperationRequest {
+        visibility_query: "WorkflowType = 'type'".into(),
+        operation: Some(Operation::TerminationOperation(Default::default())),
+        ..signals()
+    };
+    start_job(&world, "job", job).await;
+    world.close_event(&ids[COUNT - 1], "").await;
+
+    let next = command(
+        CommandType::ContinueAsNewWorkflowExecution,
+        Continue(Default::default()),
+    );
+    world.complete(&task, vec![next]).await.unwrap();
+    world.start("newer").await;
+    world.close_event("job", "").await;
+
+    assert_eq!(count(&world, "chain", TERMINATED).await, 1);
+    assert_eq!(count(&world, "newer", TERMINATED).await, 0);
+    let completed = describe(&world, "job").await.complete_operation_count;
+    assert_eq!(completed, COUNT as i64 + 1);
+}

@@ -19,6 +19,8 @@ use crate::{MutableState, task::TaskKind, view::at};
 pub struct BatchStep {
     /// The run that the job began with, which tells it from all others.
     pub first_run_id: RunId,
+    /// When the job began.
+    pub start_time: proto_ids::Timestamp,
     /// What is to be done.
     pub request: StartBatchOperationRequest,
     /// Whether none was done before.
@@ -42,6 +44,7 @@ impl MutableState {
         let done = usize::try_from(batch.complete + batch.failed).unwrap_or_default();
         Some(BatchStep {
             first_run_id: self.start.first_run_id.clone(),
+            start_time: self.start.start_time,
             is_first: event_id == EventId::new(1),
             done,
             listed: executions(&request).into_iter().skip(done).collect(),

@@ -2,10 +2,12 @@
 //! and not told is done again, by whoever comes next: ids of requests follow from the job, and what has ended stays ended.
 //!
 //! Lists go from open runs to closed ones, and from new to old. So a run that closes meanwhile moves to where the job has yet to
-//! come, and none is left out; one that starts meanwhile stands where the job has been.
+//! come, and none is left out; one that starts meanwhile stands where the job has been. See [`successors`] for the runs that
+//! replace a listed one.
 
 mod operate;
 mod reset;
+mod successors;
 
 use std::time::Duration;
 
@@ -61,8 +63,16 @@ const OPEN: &str = "ExecutionStatus IN ('Running', 'Paused')";
 enum Ended {
     Complete,
     Failed,
-    /// It is the job's own work: a run that it made, or has reset already.
+    /// It does not count: a run that the job made, has dealt with already, or does not mean.
     Own,
+}
+
+/// What a listed run stands for.
+#[derive(Clone, Copy)]
+enum Target {
+    Run,
+    /// The open run of its chain.
+    Chain,
 }
 
 /// The workflows of a step.
@@ -127,9 +137,7 @@ pub async fn act(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Even
 
 impl Job<'_> {
     async fn step(&self) -> Result<BatchStepped, Outcome> {
-        let name = self.namespace.name.as_str();
-        let asked = self.step.request.max_operations_per_second;
-        let rate = self.deps.batches.rate(name, asked);
+        let rate = self.rate();
         let (shortest, longest) = STEP_SECONDS;
         let seconds = (self.step.done as f64 / rate / 10.0).clamp(shortest, longest);
         let page = match self
@@ -146,20 +154,44 @@ impl Job<'_> {
                 });
             }
         };
-        let begun = Instant::now();
-        let turn_of = |n: usize| begun + Duration::from_secs_f64(n as f64 / rate);
-        let count = page.executions.len();
-        let acts = page.executions.into_iter().enumerate();
-        let acts = acts.map(|(n, execution)| async move {
-            sleep_until(turn_of(n)).await;
-            self.act_on(execution).await
-        });
         let mut stepped = BatchStepped {
             total: page.total,
             is_over: page.next.is_none(),
             ..Default::default()
         };
-        let at_once = self.deps.batches.concurrency(name);
+        let next_turn = self.act_on_all(page.executions, Target::Run, &mut stepped);
+        let next_turn = next_turn.await?;
+        match page.next {
+            Some(next) => {
+                stepped.next_page = next;
+                sleep_until(next_turn).await;
+            }
+            None => Box::pin(self.terminate_successors(&mut stepped)).await?,
+        }
+        Ok(stepped)
+    }
+
+    /// Operations per second.
+    fn rate(&self) -> f64 {
+        let asked = self.step.request.max_operations_per_second;
+        self.deps.batches.rate(self.namespace.name.as_str(), asked)
+    }
+
+    /// Acts at the job's rate, and counts the results. Returns when the next operation is due.
+    async fn act_on_all(
+        &self,
+        executions: Vec<WorkflowExecution>,
+        target: Target,
+        stepped: &mut BatchStepped,
+    ) -> Result<Instant, Outcome> {
+        let (begun, rate, count) = (Instant::now(), self.rate(), executions.len());
+        let turn_of = |n: usize| begun + Duration::from_secs_f64(n as f64 / rate);
+        let acts = executions.into_iter().enumerate();
+        let acts = acts.map(|(n, execution)| async move {
+            sleep_until(turn_of(n)).await;
+            self.act_on(execution, target).await
+        });
+        let at_once = self.deps.batches.concurrency(self.namespace.name.as_str());
         let mut ended = stream::iter(acts).buffer_unordered(at_once);
         while let Some(ended) = ended.try_next().await? {
             match ended {
@@ -168,11 +200,7 @@ impl Job<'_> {
                 Ended::Own => {}
             }
         }
-        if let Some(next) = page.next {
-            stepped.next_page = next;
-            sleep_until(turn_of(count)).await;
-        }
-        Ok(stepped)
+        Ok(turn_of(count))
     }
 
     /// The next workflows.
@@ -206,7 +234,13 @@ impl Job<'_> {
             false => 0,
         };
         let after = Some(step.next_page.clone()).filter(|after| !after.is_empty());
-        let listed = store.visibility_list(&self.namespace.id, &query, size, after);
+        let page = self.list(&query, size, after).await?;
+        Ok(Page { total, ..page })
+    }
+
+    async fn list(&self, query: &Query, size: usize, after: Option<Bytes>) -> Result<Page, NoPage> {
+        let store = &self.deps.batches.visibility;
+        let listed = store.visibility_list(&self.namespace.id, query, size, after);
         let listed = listed.await.map_err(no_page)?;
         let named = |row: schema_store::visibility::VisibilityRecord| WorkflowExecution {
             workflow_id: row.workflow_id.into(),
@@ -215,7 +249,7 @@ impl Job<'_> {
         Ok(Page {
             executions: listed.records.into_iter().map(named).collect(),
             next: listed.next,
-            total,
+            total: 0,
         })
     }
 
@@ -268,7 +302,7 @@ impl Job<'_> {
     }
 
     /// Acts on one workflow, as often as it takes. `Err` ends the step: the job was stopped, or goes on elsewhere.
-    async fn act_on(&self, execution: WorkflowExecution) -> Result<Ended, Outcome> {
+    async fn act_on(&self, execution: WorkflowExecution, target: Target) -> Result<Ended, Outcome> {
         let (mut attempt, mut pause) = (0, SOON);
         loop {
             attempt += 1;
@@ -282,7 +316,11 @@ impl Job<'_> {
                 Ok(false) => return Err(Outcome::Done),
                 Err(error) => return Err(after_read(error)),
             }
-            let refused = match self.operate(&execution).await {
+            let result = match target {
+                Target::Run => self.operate(&execution).await,
+                Target::Chain => self.terminate_chain(&execution).await,
+            };
+            let refused = match result {
                 Ok(ended) => return Ok(ended),
                 Err(refused) => refused,
             };

@@ -99,7 +99,7 @@ impl Job<'_> {
         extended.is_some_and(|info| info.request_id_infos.keys().any(|id| id.starts_with(own)))
     }
 
-    async fn describe(
+    pub(super) async fn describe(
         &self,
         execution: &WorkflowExecution,
     ) -> Result<public::DescribeWorkflowExecutionResponse, Status> {
