@@ -43,7 +43,8 @@ pub async fn describe(
     loop {
         let is_late = until <= Instant::now();
         let describe = |ms: &MutableState| {
-            (is_late || !ms.has_action_in_flight()).then(|| ms.describe_schedule(engine.now()))
+            (is_late || !ms.has_action_in_flight(engine.now()))
+                .then(|| ms.describe_schedule(engine.now()))
         };
         let found = shard.read(&key, describe).await;
         match found.map_err(|e| error::status(e.into(), &key))? {

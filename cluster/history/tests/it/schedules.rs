@@ -242,3 +242,20 @@ async fn a_standby_starts_nothing_and_a_failover_makes_up_for_it() {
     let missed = describe(&world, "s").await.unwrap().info.unwrap();
     assert_eq!(missed.missed_catchup_window, 0);
 }
+
+#[tokio::test]
+async fn a_description_does_not_wait_for_a_workflow_that_blocks_the_schedule() {
+    let world = World::in_paused_time().await;
+    for policy in [Policy::Skip, Policy::BufferAll] {
+        let id = policy.as_str_name();
+        create(&world, id, interval(86_400 * 365)).await;
+        trigger(&world, id, policy).await;
+        world.poll().await;
+        trigger(&world, id, policy).await;
+        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+
+        let began = tokio::time::Instant::now();
+        describe(&world, id).await.unwrap();
+        assert!(began.elapsed().as_millis() < 100, "{id}");
+    }
+}

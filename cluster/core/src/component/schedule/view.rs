@@ -64,9 +64,18 @@ impl MutableState {
     }
 
     /// Whether the schedule has decided on an action whose start it has not recorded yet.
-    pub fn has_action_in_flight(&self) -> bool {
+    ///
+    /// A trigger or backfill may also wait for a look at the running workflow. A look that finds it
+    /// running is not recorded, so it counts only for a moment.
+    pub fn has_action_in_flight(&self, now: Timestamp) -> bool {
+        const LOOK_TIME: std::time::Duration = std::time::Duration::from_millis(250);
+        let awaits_look = |schedule: &Schedule| {
+            schedule.check() == RunningCheck::Look
+                && schedule.buffered.iter().any(|start| start.is_manual)
+                && now.since(self.execution_info.last_update_time) < LOOK_TIME
+        };
         let schedule = self.schedule.as_deref().filter(|_| self.is_running());
-        schedule.is_some_and(|s| !s.starting.is_empty() || s.check() == RunningCheck::Look)
+        schedule.is_some_and(|s| !s.starting.is_empty() || awaits_look(s))
     }
 
     /// The memo for lists. That of a schedule tells what lists of schedules show.
