@@ -1,7 +1,6 @@
 """Starts `meridian server start-dev` through the SDK's test environment. The argument is the binary."""
 
 import asyncio
-import itertools
 import os
 import runpy
 import socket
@@ -83,10 +82,13 @@ def check_reset_and_ignored_flags(binary: str, database: str) -> None:
     command += ["--headless", "-p", str(free_port()), "-f", database, *flags]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
         assert server.stdout is not None
-        lines = list(itertools.takewhile(lambda line: not line.startswith("Server:"), server.stdout))
-        is_running = server.poll() is None
+        lines = []
+        for line in server.stdout:
+            lines.append(line)
+            if line.startswith("Server:"):
+                break
         server.terminate()
-    assert is_running and sum("ignoring --" in line for line in lines) == 2, lines
+    assert lines[-1].startswith("Server:") and sum("ignoring --" in line for line in lines) == 2, lines
 
 
 def check_rejections(binary: str, database: str) -> None:

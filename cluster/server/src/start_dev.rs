@@ -67,7 +67,8 @@ fn forget_deleted(database: &Path) -> anyhow::Result<()> {
     if !database.symlink_metadata().is_err_and(|e| is_missing(&e)) {
         return Ok(());
     }
-    for suffix in [".mark", "-wal", "-shm"] {
+    let of_visibility = ["-visibility", "-visibility-wal", "-visibility-shm"];
+    for suffix in [".mark", "-wal", "-shm"].into_iter().chain(of_visibility) {
         let mut path = database.as_os_str().to_owned();
         path.push(suffix);
         match std::fs::remove_file(&path) {
