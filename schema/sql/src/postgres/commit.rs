@@ -125,6 +125,7 @@ fn refusal(batch: &CommitBatch, error: sqlx::Error) -> CommitError {
             CommitError::Conflict(listed().filter_map(key).collect::<Vec<RunKey>>())
         }
         DISK_FULL => CommitError::Full(text),
+        super::MISSING_PRIVILEGE => CommitError::Unavailable(text),
         // Data, constraints, cardinality (a row twice in one statement), limits: the batch itself is bad.
         code if ["21", "22", "23", "42", "54"]
             .iter()

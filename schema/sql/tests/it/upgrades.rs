@@ -55,6 +55,27 @@ async fn an_upgrade_behind_a_dump_blocks_no_statement_for_long() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_privilege_is_not_the_callers_fault() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    server.run("postgres", "CREATE DATABASE denied").await;
+    let options = server.options("denied");
+    schema_setup(&options).await.expect("set up");
+    let store = schema_sql::open(options).await.expect("open");
+    // A view reads with the rights of its owner, also for a superuser.
+    let revoke = "
+        CREATE ROLE powerless; ALTER TABLE queue_message RENAME TO hidden;
+        CREATE VIEW queue_message AS SELECT * FROM hidden; ALTER VIEW queue_message OWNER TO powerless";
+    server.run("denied", revoke).await;
+
+    let error = store.queue.queue_read("any", 0, 1).await.unwrap_err();
+    let is_expected = matches!(&error,
+        schema_store::StoreError::Unavailable(text) if text.contains("permission denied"));
+    assert!(is_expected, "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_tables_and_functions_get_the_rights_of_the_existing_ones() {
     let Some(server) = Server::start().await else {
         return;
