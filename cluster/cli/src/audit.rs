@@ -42,10 +42,20 @@ pub struct ListArgs {
     /// Show only entries at or after this time, such as 2026-12-21, "2026-12-21 08:00" or
     /// 2026-12-21T08:00+02:00. A time without an offset is UTC. A duration such as 24h or 7d means
     /// that long ago.
-    #[arg(long, default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        default_value = "",
+        hide_default_value = true,
+        allow_hyphen_values = true
+    )]
     pub since: TimeBound,
     /// Show only entries before this time. Takes the same forms as --since.
-    #[arg(long, default_value = "", hide_default_value = true)]
+    #[arg(
+        long,
+        default_value = "",
+        hide_default_value = true,
+        allow_hyphen_values = true
+    )]
     pub until: TimeBound,
     /// Show only entries whose identity contains this text.
     #[arg(long, default_value = "")]

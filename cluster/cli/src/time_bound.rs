@@ -77,10 +77,16 @@ fn printed(text: &str) -> Option<Timestamp> {
     let words = Vec::from_iter(text.split_whitespace());
     let is_offset = |word: &str| word.starts_with(['+', '-']);
     match words[..] {
+        // Git's default.
+        [_, _, _, _, _, offset] if is_offset(offset) => {
+            Timestamp::strptime("%a %b %e %H:%M:%S %Y %z", words.join(" ")).ok()
+        }
         // Temporal's Web UI, and logs.
         [day, "UTC", time] | [day, time, "UTC"] => utc(&format!("{day}T{time}")),
-        // Git, and Go with the zone's name.
-        [day, time, offset] | [day, time, offset, _] if is_offset(offset) => {
+        // Git, and Go with the zone's name and the monotonic clock.
+        [day, time, offset] | [day, time, offset, _] | [day, time, offset, _, _]
+            if is_offset(offset) =>
+        {
             format!("{day}T{time}{offset}").parse().ok()
         }
         // `date -u`.
@@ -135,6 +141,11 @@ mod tests {
             ("2026-12-21 18:47:50 +0200", "2026-12-21T16:47:50Z"),
             ("Mon Dec  7 16:47:50 UTC 2026", "2026-12-07T16:47:50Z"),
             ("Mon Dec 21 04:47:50 PM UTC 2026", "2026-12-21T16:47:50Z"),
+            ("Mon Dec 7 18:47:50 2026 +0200", "2026-12-07T16:47:50Z"),
+            (
+                "2026-12-21 16:47:50 +0000 UTC m=+0.01",
+                "2026-12-21T16:47:50Z",
+            ),
             ("1797871670", "2026-12-21T16:47:50Z"),
             ("0", "1970-01-01T00:00:00Z"),
             ("2026-12-21T24:00", "2026-12-22T00:00:00Z"),

@@ -32,7 +32,7 @@ pub struct RehearseArgs {
     #[arg(long, value_name = "URI", value_parser = NonEmptyStringValueParser::new())]
     pub from: Option<String>,
     /// With --from: the time to restore, such as 2027-01-03T08:15:30Z. The default is the latest.
-    #[arg(long, value_name = "TIME", requires = "from", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", requires = "from", allow_hyphen_values = true, value_parser = parse_time)]
     pub at: Option<TimeBound>,
     /// Name of the copy, to which the test workers connect. The default is NAMESPACE-rehearsal.
     #[arg(long = "as", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]

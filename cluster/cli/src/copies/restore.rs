@@ -28,7 +28,7 @@ pub struct RestoreArgs {
     pub from_namespace: Option<String>,
     /// Time to restore, such as 2027-01-03T08:15:30Z, or 10m for ten minutes ago. A time without an
     /// offset is UTC. The default is the latest possible time.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     pub at: Option<TimeBound>,
     /// Name of the new namespace.
     #[arg(long = "as", value_name = "NAME", required_unless_present = "dry_run", value_parser = NonEmptyStringValueParser::new())]
@@ -153,6 +153,9 @@ fn describe(restored: &Restored) -> Vec<String> {
         counted(restored.open_runs, "open run"),
         counted(restored.closed_runs, "closed run")
     )];
+    if restored.open_runs + restored.closed_runs == 0 {
+        lines.push("The copy is empty. If the namespace has had runs, check --at.".to_owned());
+    }
     lines.extend(caveat_lines(
         &restored.warnings,
         restored.incomplete_runs,
