@@ -213,8 +213,15 @@ impl Engine {
     }
 
     /// When a call that waits for a change answers without one: by the setting, and a little before the caller's deadline.
-    pub fn long_poll_until(&self, timeout: Option<Duration>) -> tokio::time::Instant {
-        long_poll_deadline(timeout, self.deps.settings.get(&settings::LONG_POLL))
+    pub fn long_poll_until(&self, key: &RunKey, timeout: Option<Duration>) -> tokio::time::Instant {
+        long_poll_deadline(timeout, self.long_poll_limit(key))
+    }
+
+    /// How long a call may wait for a change of the run.
+    pub fn long_poll_limit(&self, key: &RunKey) -> Duration {
+        let namespace = self.deps.registry.by_id(&key.namespace_id);
+        let name = namespace.as_ref().map_or("", |it| it.name.as_str());
+        (self.deps.settings).get_for_namespace(&settings::LONG_POLL, name)
     }
 }
 

@@ -9,7 +9,8 @@ pub static LONG_POLL: Key<Duration> = Key::new(
     "history.longPollExpirationInterval",
     Duration::from_secs(20),
     "How long a long poll for new history events waits before it returns an empty page.",
-);
+)
+.per_namespace();
 
 /// The long polls of standalone activities.
 pub static ACTIVITY_LONG_POLL: Key<Duration> = Key::new(

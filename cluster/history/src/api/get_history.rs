@@ -53,7 +53,7 @@ pub async fn get_history(
 ) -> Result<public::GetWorkflowExecutionHistoryResponse, Status> {
     let api_request = api::required(request.request)?;
     let mut key = api::run_key(&request.namespace_id, api_request.execution.as_ref())?;
-    let until = engine.long_poll_until(timeout);
+    let until = engine.long_poll_until(&key, timeout);
     let shard = engine.shard_of(&key).await?;
     let page_token = match api_request.next_page_token.is_empty() {
         true => None,

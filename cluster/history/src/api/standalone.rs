@@ -54,7 +54,7 @@ pub(super) async fn long_poll<T: Send>(
     check_token(seen, key)?;
     let namespace = engine.namespace(&key.namespace_id).await?;
     let until = match (engine.deps.settings).get_for_namespace(limit, namespace.name.as_str()) {
-        Duration::ZERO => engine.long_poll_until(timeout),
+        Duration::ZERO => engine.long_poll_until(key, timeout),
         most => crate::engine::long_poll_deadline(timeout, most),
     };
     let shard = engine.shard_of(key).await?;

@@ -40,7 +40,7 @@ pub async fn poll(
 ) -> Result<Response, Status> {
     let public = api::required(request.request)?;
     let key = api::run_key(&request.namespace_id, public.workflow_execution.as_ref())?;
-    let until = engine.long_poll_until(timeout);
+    let until = engine.long_poll_until(&key, timeout);
     let shard = engine.shard_of(&key).await?;
     let found = shard.read(&key, |ms| ms.key.clone()).await;
     let mut key = found.map_err(|e| error::status(e.into(), &key))?;

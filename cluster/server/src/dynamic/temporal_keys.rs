@@ -145,6 +145,26 @@ pub(super) const FIXED: &[(&str, &str)] = &[
         "callback.maxPerExecution applies",
     ),
     (
+        "history.businessIDReuseRate",
+        "history.workflowIdReuseMinimalInterval limits the reuse of a workflow id",
+    ),
+    (
+        "system.enableDeploymentVersions",
+        "Worker Deployments are enabled",
+    ),
+    (
+        "limit.workerBuildIdSize",
+        "a build id has no limit of its own",
+    ),
+    (
+        "activity.startDelayEnabled",
+        "a standalone activity can have a start delay",
+    ),
+    (
+        "system.transactionSizeLimit",
+        "the limits on payloads and on a history's size apply",
+    ),
+    (
         "system.historyArchivalState",
         "the archival section of the static configuration applies",
     ),

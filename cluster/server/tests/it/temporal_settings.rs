@@ -5,7 +5,9 @@ use std::time::Duration;
 use proto_messages::temporal::api::{
     command::v1::{Command, ScheduleNexusOperationCommandAttributes, command},
     common::v1::{RetryPolicy, WorkflowExecution},
-    enums::v1::{CommandType, UpdateWorkflowExecutionLifecycleStage as Stage},
+    enums::v1::{
+        CommandType, HistoryEventFilterType, UpdateWorkflowExecutionLifecycleStage as Stage,
+    },
     history::v1::history_event::Attributes,
     namespace::v1::{BadBinaries, NamespaceConfig},
     nexus::v1::{EndpointSpec, EndpointTarget, endpoint_target},
@@ -348,5 +350,30 @@ async fn a_queue_that_waits_for_its_rate_limit_asks_for_no_more_pollers() {
     }
     // The first tasks are dispatched before the limit holds one back.
     assert_eq!(advice[6..], [0; 6], "{advice:?}");
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_namespace_can_have_its_own_long_poll_of_histories() {
+    simulate();
+    let constrained = "5s, constraints: { namespace: orders }";
+    let west = with(&[("history.longPollExpirationInterval", constrained)]).await;
+    let mut client = west.workflows();
+    let started = client.start_workflow_execution(start_request("a")).await;
+    started.unwrap();
+    let request = api::GetWorkflowExecutionHistoryRequest {
+        namespace: "orders".into(),
+        execution: Some(WorkflowExecution {
+            workflow_id: "a".into(),
+            ..Default::default()
+        }),
+        wait_new_event: true,
+        history_event_filter_type: HistoryEventFilterType::CloseEvent.into(),
+        ..Default::default()
+    };
+    let began = Instant::now();
+    let polled = client.get_workflow_execution_history(within(request, 70_000));
+    polled.await.unwrap();
+    assert_eq!(began.elapsed().as_secs(), 5);
     stop([west]).await;
 }

@@ -19,7 +19,7 @@ use cluster_core::{MessageEnd, version::BranchToken};
 use cluster_rpc::status;
 use cluster_shard::Shard;
 
-use crate::{engine::Engine, error, events, message_waiters::MessageWaiter, settings};
+use crate::{engine::Engine, error, events, message_waiters::MessageWaiter};
 use cluster_core::component::update::UpdateStage;
 
 /// How often an update in flight is looked after: memory that held it may be gone, or the namespace.
@@ -74,7 +74,7 @@ pub async fn wait(
     waiter: &mut MessageWaiter,
     mut nexus_context: Option<PropagatedSerializationContext>,
 ) -> Result<Waited, Status> {
-    let until = Instant::now() + engine.deps.settings.get(&settings::LONG_POLL);
+    let until = Instant::now() + engine.long_poll_limit(key);
     // Watched before looking, so that no change between the look and the wait is missed.
     let mut progress = shard.watch_run(key);
     loop {
