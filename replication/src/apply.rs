@@ -315,8 +315,7 @@ impl Applier {
                 async |txn: &mut Txn| {
                     fence::check_unchanged(txn, at)?;
                     let sent = work.extent();
-                    let version = sent.last.0.max(sent.kept);
-                    match self.decide_copy(txn, at, &work.key, version).await? {
+                    match self.decide_copy(txn, at, &work.key, sent).await? {
                         OnCopy::Accept => {}
                         OnCopy::AcceptAndResend => progress.resends_run = true,
                         OnCopy::Refuse(deletion) => return Err(ApplyError::Deleted(deletion)),

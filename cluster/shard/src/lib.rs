@@ -92,7 +92,7 @@ pub use record::{DlqEntry, RecordError};
 pub use schema_store::execution::CurrentRecord;
 pub use scrub::{Scrub, Scrubbed};
 pub use shard::Shard;
-pub use tombstones::{TOMBSTONES, tombstones};
+pub use tombstones::{Deletion, TOMBSTONES, tombstones};
 pub use transact::Updated;
 pub use txn::{Announcement, CurrentChange, DedupId, OwnedDecisionContext, PossibleDuplicate, Txn};
 pub use write_stats::NamespaceWriteStats;

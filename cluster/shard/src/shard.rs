@@ -15,8 +15,7 @@ use cluster_shard_state::{
 };
 use parking_lot::Mutex;
 use proto_ids::{
-    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, WorkflowId,
-    maps::HashMap,
+    FormatLevel, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, WorkflowId, maps::HashMap,
 };
 use tokio::time::Instant;
 
@@ -43,8 +42,8 @@ use crate::{
 pub(crate) struct TombstonesRead {
     /// Place of the last one in its queue.
     pub(crate) last: i64,
-    /// Each run with the highest version of its deletions. A restored copy has its original's run id.
-    pub(crate) runs: HashMap<RunKey, FailoverVersion>,
+    /// By the whole key, because a restored copy has its original's run id.
+    pub(crate) runs: HashMap<RunKey, crate::Deletion>,
     /// The requests that the recently deleted runs have taken.
     pub(crate) recent: Vec<(RunKey, Taken)>,
 }

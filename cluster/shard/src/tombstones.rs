@@ -44,6 +44,19 @@ struct Tombstone {
     /// Unset if no call to the run can be repeated.
     #[prost(message, optional, tag = "5")]
     taken: Option<Taken>,
+    /// See [`Deletion::applied_under`].
+    #[prost(int64, optional, tag = "6")]
+    applied_under: Option<i64>,
+}
+
+/// What a run's tombstones say.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Deletion {
+    /// The highest version of the run's deletions.
+    pub version: FailoverVersion,
+    /// The namespace's failover version when this cluster last applied one. `None` if only a release up
+    /// to 0.6.0 has, which stored that as `version`.
+    pub applied_under: Option<FailoverVersion>,
 }
 
 impl Tombstone {
@@ -87,8 +100,11 @@ impl Shard {
         version: FailoverVersion,
         taken: Option<Taken>,
     ) -> Result<(), ShardError> {
+        let namespace = self.0.host.deps.registry.by_id(&key.namespace_id);
+        let applied_under = namespace.map(|namespace| namespace.failover_version);
         // Repairs repeat deletions, whose tombstones would push others out.
-        if taken.is_none() && Some(version) <= self.deleted_under(key).await? {
+        let is_stored = |it: Deletion| version <= it.version && applied_under <= it.applied_under;
+        if taken.is_none() && self.deletion(key).await?.is_some_and(is_stored) {
             return Ok(());
         }
         let tombstone = Tombstone {
@@ -97,6 +113,7 @@ impl Shard {
             run_id: key.run_id.to_string(),
             version: version.get(),
             taken,
+            applied_under: applied_under.map(FailoverVersion::get),
         };
         let queues = &self.0.host.deps.store.queue;
         let name = queue_name(self.id());
@@ -110,6 +127,11 @@ impl Shard {
 
     /// The version of a run's deletion, if it is among the last ones. Asks the store each time.
     pub async fn deleted_under(&self, key: &RunKey) -> Result<Option<FailoverVersion>, ShardError> {
+        Ok(self.deletion(key).await?.map(|deletion| deletion.version))
+    }
+
+    /// Like [`Self::deleted_under`], with the time at which this cluster applied the deletion.
+    pub async fn deletion(&self, key: &RunKey) -> Result<Option<Deletion>, ShardError> {
         Ok(self.read_tombstones().await?.runs.get(key).copied())
     }
 
@@ -141,8 +163,8 @@ impl Shard {
                 && other.namespace_id == key.namespace_id
                 && other.run_id != key.run_id
         });
-        let newest = others.max_by_key(|(other, version)| (**version, other.run_id.as_str()));
-        Ok(newest.map(|(other, version)| (other.clone(), *version)))
+        let newest = others.max_by_key(|(other, it)| (it.version, other.run_id.as_str()));
+        Ok(newest.map(|(other, it)| (other.clone(), it.version)))
     }
 
     async fn read_tombstones(&self) -> Result<MutexGuard<'_, TombstonesRead>, ShardError> {
@@ -158,10 +180,12 @@ impl Shard {
             read.last = row.id;
             if let Ok(mut found) = Tombstone::decode(row.data) {
                 let taken = found.taken.take();
+                let applied_under = found.applied_under.map(FailoverVersion::new);
                 let (key, version) = found.into_deletion();
                 read.recent.extend(taken.map(|taken| (key.clone(), taken)));
-                let highest = read.runs.entry(key).or_insert(version);
-                *highest = version.max(*highest);
+                let known = read.runs.entry(key).or_default();
+                known.version = version.max(known.version);
+                known.applied_under = applied_under.max(known.applied_under);
             }
         }
         let oldest = self.0.host.now().minus(RECEIPT_LIFETIME).nanos();

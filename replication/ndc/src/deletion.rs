@@ -76,10 +76,7 @@ pub enum OnDeletion {
 /// Decides on a deletion with the version `deletion`.
 pub fn on_deletion(deletion: FailoverVersion, copy: Option<LocalCopy>, view: View) -> OnDeletion {
     let Some(copy) = copy else {
-        return match mutant::is(Mutant::EarlyDeletionForgotten) {
-            true => OnDeletion::Skip,
-            false => OnDeletion::Remember,
-        };
+        return OnDeletion::Remember;
     };
     if copy.is_half_removed {
         return OnDeletion::Remove { may_be_kept: true };
@@ -116,15 +113,17 @@ pub enum OnCopy {
     Refuse(FailoverVersion),
 }
 
-/// Decides on a copy with the version `copy`. `tombstone` is the version of the run's deletion.
-pub fn on_copy(copy: FailoverVersion, tombstone: Option<FailoverVersion>, view: View) -> OnCopy {
-    let Some(deletion) = tombstone else {
+/// Decides on another cluster's copy. `tombstone` is the version of the run's deletion.
+pub fn on_copy(copy: Extent, tombstone: Option<FailoverVersion>, view: View) -> OnCopy {
+    let Some(deletion) = tombstone.filter(|_| !mutant::is(Mutant::EarlyDeletionForgotten)) else {
         return OnCopy::Accept;
     };
-    // Within one version, only the active cluster's stream orders a deletion and a copy.
+    // Versions do not order a deletion and a copy within one version, so the active cluster does:
+    // in the current version, and for a run that was imported under the deletion's.
+    let is_unordered = view.version <= deletion || copy.kept == deletion;
     let source_decides =
-        view.active == Active::Source && (view.version <= deletion || view.peers == Peers::Older);
-    if copy <= deletion && !source_decides {
+        view.active == Active::Source && (is_unordered || view.peers == Peers::Older);
+    if copy.version() <= deletion && !source_decides {
         OnCopy::Refuse(deletion)
     } else if view.active == Active::Here && view.peers == Peers::Older {
         OnCopy::AcceptAndResend
@@ -140,6 +139,21 @@ pub struct Extent {
     pub last: (FailoverVersion, EventId),
     /// The version under which an active cluster kept it.
     pub kept: FailoverVersion,
+}
+
+impl Extent {
+    /// A copy of which only the version is known.
+    pub fn of_version(version: FailoverVersion) -> Self {
+        Self {
+            last: (version, EventId::default()),
+            ..Self::default()
+        }
+    }
+
+    /// See [`cluster_core::MutableState::copy_version`].
+    pub fn version(self) -> FailoverVersion {
+        self.last.0.max(self.kept)
+    }
 }
 
 /// Whether a cluster resends a run that the copy `sent` has changed from `before` to `after`.

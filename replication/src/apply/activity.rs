@@ -8,7 +8,10 @@ use proto_replication::{
     meridian::replication::v1::Outcome,
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
-use replication_ndc::{Admission, Missing, activity, deletion::OnCopy};
+use replication_ndc::{
+    Admission, Missing, activity,
+    deletion::{Extent, OnCopy},
+};
 use replication_peer::wire;
 use tonic::Status;
 
@@ -101,7 +104,8 @@ impl Applier {
         if !items.iter().any(is_of_third) {
             return Ok(());
         }
-        if let OnCopy::Refuse(_) = self.decide_copy(txn, at, key, last.version).await? {
+        let copy = Extent::of_version(last.version);
+        if let OnCopy::Refuse(_) = self.decide_copy(txn, at, key, copy).await? {
             return Ok(());
         }
         Err(ApplyError::Gap(Missing {

@@ -141,22 +141,30 @@ impl Applier {
         Ok(decision)
     }
 
-    /// Decides on the source's copy of a run, which has this version.
+    /// Decides on the source's copy of a run.
     pub(super) async fn decide_copy(
         &self,
         txn: &mut Txn,
         at: &ApplyTarget,
         key: &RunKey,
-        version: FailoverVersion,
+        copy: Extent,
     ) -> Result<OnCopy, ApplyError> {
-        let view = view(&self.deps().clusters, txn.namespace(), &at.source);
-        if is_always_accepted(version, view) || txn.peek(&key.run_id).await?.is_some() {
+        if txn.peek(&key.run_id).await?.is_some() {
             return Ok(OnCopy::Accept);
         }
-        Ok(on_copy(version, at.shard.deleted_under(key).await?, view))
+        let mut view = view(&self.deps().clusters, txn.namespace(), &at.source);
+        if is_always_accepted(copy.version(), view) {
+            return Ok(OnCopy::Accept);
+        }
+        let deletion = at.shard.deletion(key).await?;
+        // An older release's tombstone can cover events that were written after the deletion.
+        if deletion.is_some_and(|deletion| deletion.applied_under.is_none()) {
+            view.peers = Peers::Older;
+        }
+        Ok(on_copy(copy, deletion.map(|it| it.version), view))
     }
 
-    /// Returns the deletion that covers the source's copy, before any work is spent on its task. The
+    /// Returns the deletion that covers a standby's copy, before any work is spent on its task. The
     /// transaction that would create the run has to decide again.
     pub(super) async fn covering_deletion(
         &self,
@@ -164,11 +172,12 @@ impl Applier {
         key: &RunKey,
         version: FailoverVersion,
     ) -> Result<Option<FailoverVersion>, Status> {
-        let view = view(&self.deps().clusters, &at.namespace, &at.source);
-        if is_always_accepted(version, view) {
+        // The decision on the active cluster's copy needs its kept version.
+        if at.namespace.is_active_in(&at.source) {
             return Ok(None);
         }
-        let decide = async |txn: &mut Txn| self.decide_copy(txn, at, key, version).await;
+        let copy = Extent::of_version(version);
+        let decide = async |txn: &mut Txn| self.decide_copy(txn, at, key, copy).await;
         let decided = Box::pin((at.shard).replicate(&key.namespace_id, &key.workflow_id, decide));
         match decided.await.map_err(|error| status::txn(error, key))? {
             OnCopy::Refuse(deletion) => Ok(Some(deletion)),

@@ -1,9 +1,14 @@
 //! Deletions that cross failovers.
 
-use cluster_core::component::close::Terminate;
+use cluster_core::{Durability, NonHistoryState, Transition, component::close::Terminate};
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
-use proto_replication::meridian::replication::v1::{ApplyRequest, Outcome, run_difference::Kind};
-use replication_peer::{ledger::LedgerStore, wire::ErasedEvents};
+use proto_replication::meridian::replication::v1::{
+    ApplyRequest, CompareShardRunsRequest, Outcome, run_difference::Kind,
+};
+use replication_peer::{
+    ledger::LedgerStore,
+    wire::{DELETED_DETAIL, ErasedEvents},
+};
 
 use crate::{
     forms::Stream,
@@ -153,6 +158,67 @@ async fn a_half_removed_run_with_later_events_is_fetched_again_whole() {
     assert_eq!(last_version(west).await, Some(2));
     let history = shard.history(&run, None, 1.into(), 100.into(), 10).await;
     assert_eq!(history.unwrap().batches[0].first.get(), 1);
+}
+
+#[tokio::test]
+async fn a_run_that_was_imported_after_its_deletion_is_accepted_after_a_failover() {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    let (shard, run) = (west.shard("wf").await, key("wf", RUN));
+    let imported = shard.update(&run, |run, _| {
+        let delta = run.sync_non_history(NonHistoryState {
+            kept_version: 1.into(),
+            ..Default::default()
+        });
+        let transition = Transition {
+            delta: delta.unwrap(),
+            durability: Durability::Durable,
+            ..Default::default()
+        };
+        Ok((transition, ()))
+    });
+    imported.await.unwrap();
+    // East has lost the import in a restore.
+    delete(&east.shard("wf").await, &run).await.unwrap();
+    world.fail_over("west", 11);
+
+    exchange(west, east).await;
+
+    assert_eq!(last_version(west).await, Some(1));
+    assert_eq!(last_version(east).await, Some(1));
+}
+
+#[tokio::test]
+async fn a_standby_confirms_an_older_deletion_once_it_has_applied_it_since_the_failover() {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", scrub::RUN).await;
+    deliver(west, east).await;
+    let mut gone = list(west, false).await;
+    gone.gone = true;
+    let run = key("wf", scrub::RUN);
+    for cluster in [west, east] {
+        delete(&cluster.shard("wf").await, &run).await.unwrap();
+    }
+    world.fail_over("east", 2);
+    let is_confirmed = async || {
+        let request = CompareShardRunsRequest {
+            shard_id: 1,
+            namespace_id: NAMESPACE.into(),
+            runs: vec![gone.clone()],
+            ..Default::default()
+        };
+        let compared = west.client.compare_shard_runs(request).await.unwrap();
+        compared.differences[0].detail == DELETED_DETAIL
+    };
+    assert!(!is_confirmed().await);
+
+    east.shard("wf").await.repeat_deletions(None).await.unwrap();
+    deliver(east, west).await;
+
+    assert!(is_confirmed().await);
 }
 
 #[tokio::test]

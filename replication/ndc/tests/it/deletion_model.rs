@@ -259,7 +259,7 @@ impl Deletions {
             }
             return;
         }
-        let decision = on_copy(version, cluster.tombstone.map(failover_version), view);
+        let decision = on_copy(sent.extent(), cluster.tombstone.map(failover_version), view);
         assert!(decision == OnCopy::Accept || !is_always_accepted(version, view));
         match decision {
             OnCopy::Accept => cluster.run = Some(sent),

@@ -15,7 +15,7 @@ use proto_replication::meridian::replication::v1::{
 };
 use replication_ndc::{
     RunFacts, branch,
-    deletion::{Active, OnCopy, View, on_copy},
+    deletion::{Active, Extent, OnCopy, View, on_copy},
 };
 use replication_peer::wire;
 use tonic::Status;
@@ -84,16 +84,12 @@ impl ReplicationHost {
         }
         let here = self.deps.clusters.current_name();
         let namespace = self.deps.registry.by_id(&NamespaceId::new(namespace_id));
-        // A request does not name its sender. Taking it for the active cluster deletes the least.
-        let view = namespace.as_ref().map(|namespace| {
-            let view = deletion::view(&self.deps.clusters, namespace, &namespace.active_cluster);
-            match namespace.is_active_in(&here) {
-                true => View {
-                    active: Active::Here,
-                    ..view
-                },
-                false => view,
-            }
+        let view = namespace.as_ref().map(|namespace| View {
+            active: match namespace.is_active_in(&here) {
+                true => Active::Here,
+                false => Active::Source,
+            },
+            ..deletion::view(&self.deps.clusters, namespace, &here)
         });
         let compares_closed = (namespace.as_ref())
             .is_some_and(|namespace| self.deps.clusters.all_reached(namespace, FormatLevel::V5));
@@ -159,18 +155,19 @@ impl Comparison<'_> {
         )
     }
 
-    /// Sends the run's deletion again if this cluster would refuse the other cluster's copy. That
+    /// Sends the run's deletion again if this cluster is active, and would refuse the other's copy. That
     /// cluster missed the deletion, or forgot it in a restore, and only its comparison shows that:
     /// this cluster's own comparisons start from the runs that it has.
     async fn repeat_deletion(&self) -> Result<(), ShardError> {
-        let (Some(last), Some(view)) = (self.their_items.last(), self.view) else {
+        let view = self.view.filter(|_| self.own_version.is_some());
+        let (Some(last), Some(view)) = (self.their_items.last(), view) else {
             return Ok(());
         };
         if self.shard.is_held(&self.key.namespace_id) {
             return Ok(());
         }
         let tombstone = self.shard.deleted_under(&self.key).await?;
-        match on_copy(last.version, tombstone, view) {
+        match on_copy(Extent::of_version(last.version), tombstone, view) {
             OnCopy::Refuse(version) => self.shard.repeat_deletion(self.key.clone(), version).await,
             OnCopy::Accept | OnCopy::AcceptAndResend => Ok(()),
         }
@@ -178,9 +175,10 @@ impl Comparison<'_> {
 
     /// Ignores a tombstone from before the last failover, after which the run may have been resent.
     async fn has_tombstone(&self) -> Result<bool, Status> {
-        let deleted_under = Box::pin(self.shard.deleted_under(&self.key)).await;
-        let deleted_under = deleted_under.map_err(status::shard)?;
-        Ok(deleted_under.is_some() && deleted_under == self.view.map(|view| view.version))
+        let deletion = Box::pin(self.shard.deletion(&self.key)).await;
+        let applied_under = (deletion.map_err(status::shard)?)
+            .map(|deletion| deletion.applied_under.unwrap_or(deletion.version));
+        Ok(applied_under.is_some() && applied_under == self.view.map(|view| view.version))
     }
 
     async fn difference(&self) -> Result<Option<Difference>, ReadError> {
