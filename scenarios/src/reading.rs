@@ -357,6 +357,8 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
             }
         }
         let mut pending: BTreeSet<RunKey> = runs.union(&worked_on).cloned().collect();
+        // A deposed cluster refuses to show an unconfirmed run, and then discards it.
+        pending.extend(clusters.iter().flat_map(|c| c.unreadable.keys().cloned()));
         pending.retain(|run| !settled.contains(run));
         let reads = sides.iter().map(|side| histories(side, &pending));
         for (kept, fresh) in clusters
