@@ -22,6 +22,7 @@ if not __package__:
 
 from scenarios.python.program import run_and_exit
 from scenarios.upgrade.releases import RELEASES, ROOT
+from scenarios.upgrade.test_armed import upgrade_armed_pair
 from scenarios.upgrade.test_failures import compare_failures
 from scenarios.upgrade.test_pair import upgrade_pair
 from scenarios.upgrade.test_rolling import guard_the_schema, replace_every_process
@@ -32,6 +33,7 @@ TESTS = {
     **{f"failures-{release.version}": (compare_failures, release) for release in RELEASES if release.format_level >= 3},
     # The upgrade guide promises this for the last two releases.
     **{f"rolling-{release.version}": (replace_every_process, release) for release in RELEASES[-2:]},
+    f"armed-{RELEASES[-1].version}": (upgrade_armed_pair, RELEASES[-1]),
     "schema-guard": (guard_the_schema, RELEASES[0]),
 }
 
