@@ -15,7 +15,8 @@ use cluster_shard_state::{
 };
 use parking_lot::Mutex;
 use proto_ids::{
-    FormatLevel, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, WorkflowId, maps::HashMap,
+    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, WorkflowId,
+    maps::HashMap,
 };
 use tokio::time::Instant;
 
@@ -43,9 +44,19 @@ pub(crate) struct TombstonesRead {
     /// Place of the last one in its queue.
     pub(crate) last: i64,
     /// By the whole key, because a restored copy has its original's run id.
-    pub(crate) runs: HashMap<RunKey, crate::Deletion>,
+    pub(crate) runs: HashMap<RunKey, Deletion>,
     /// The requests that the recently deleted runs have taken.
     pub(crate) recent: Vec<(RunKey, Taken)>,
+}
+
+/// What a run's tombstones say.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Deletion {
+    /// The highest version of the run's deletions.
+    pub version: FailoverVersion,
+    /// The namespace's failover version when this cluster last applied one. `None` if only a release up
+    /// to 0.6.0 has, which stored that as `version`.
+    pub applied_under: Option<FailoverVersion>,
 }
 
 /// A shard this process owns. Cheap to clone; clones are the same shard. After the shard is lost every

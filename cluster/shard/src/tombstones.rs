@@ -15,7 +15,7 @@ use tokio::sync::MutexGuard;
 
 use crate::{
     error::{ShardError, TxnError},
-    shard::{Shard, TombstonesRead},
+    shard::{Deletion, Shard, TombstonesRead},
     taken::Taken,
     txn::Txn,
 };
@@ -47,16 +47,6 @@ struct Tombstone {
     /// See [`Deletion::applied_under`].
     #[prost(int64, optional, tag = "6")]
     applied_under: Option<i64>,
-}
-
-/// What a run's tombstones say.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Deletion {
-    /// The highest version of the run's deletions.
-    pub version: FailoverVersion,
-    /// The namespace's failover version when this cluster last applied one. `None` if only a release up
-    /// to 0.6.0 has, which stored that as `version`.
-    pub applied_under: Option<FailoverVersion>,
 }
 
 impl Tombstone {
