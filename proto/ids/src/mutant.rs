@@ -116,7 +116,7 @@ mutants! {
     LostWorkerAwaited = "lost-worker-awaited",
     /// Frontends do not record the workers that reconnect after a takeover.
     ReconnectedWorkerIgnored = "reconnected-worker-ignored",
-    /// A deletion that arrives before its run leaves no tombstone.
+    /// A deletion that arrives before its run does not reject that run.
     EarlyDeletionForgotten = "early-deletion-forgotten",
     /// A response that needs no confirmation is sent without a check of the standby's version.
     DeposedClusterResponds = "deposed-cluster-responds",
