@@ -91,6 +91,14 @@ impl Applier {
             namespace,
             shard,
         };
+        let version = items.last().map(|item| item.version).unwrap_or_default();
+        if self.covering_deletion(&at, &key, version).await?.is_some() {
+            return Err(Status::failed_precondition(format!(
+                "the run was deleted, and only the active cluster can bring it back; import it \
+                 into cluster {}",
+                at.namespace.active_cluster
+            )));
+        }
         // The active cluster keeps a deleted run that an operator brings back.
         let view = deletion::view(&self.deps().clusters, &at.namespace, &at.source);
         let tombstone = at.shard.deleted_under(&key).await.map_err(status::shard)?;

@@ -7,6 +7,9 @@
 //!   The writer terminates whichever run loses, and the active cluster reapplies that run's signals.
 //! - It forgot the end, and gets the next run back first. It fetches the end, so that the two runs
 //!   do not conflict.
+//!
+//! A deletion also erases a run's end. If another cluster has kept the open run, it returns to a
+//! writer that may have started the id again, and is resolved like a forgotten one.
 
 use cluster_core::MutableState;
 use cluster_shard::{ReadError, Txn};
@@ -18,7 +21,7 @@ use tonic::{Code, Status};
 use super::{
     absorb::Work,
     backfill::{whole_history_request, work_of},
-    context::{Applier, ApplyTarget, Progress},
+    context::{Applier, ApplyTarget, LocalCluster, Progress},
     error::ApplyError,
     pointer,
     schedule::missing_beyond,
@@ -99,9 +102,10 @@ impl Applier {
             };
             let version = run.last_version();
             let is_suspect = self.is_suspect(at, version);
+            let is_own_open_run = run.is_running() && here.wrote(version);
             let lost = if run.versions.current().items != work.items {
                 return Ok(());
-            } else if run.is_running() && is_suspect && here.wrote(version) {
+            } else if is_own_open_run && (is_suspect || has_returned(at, key, &here).await?) {
                 pointer::terminate(txn, &key.run_id, &winner).await?
             } else if run.execution_info.ended_by_conflict
                 // A conflict within one version proves a rollback whose record has not arrived yet.
@@ -124,6 +128,15 @@ impl Applier {
         let clusters = &self.deps().clusters;
         clusters.is_suspect(&at.namespace, &clusters.cluster_of(version), version)
     }
+}
+
+/// Whether a peer has sent back a run that was deleted here.
+async fn has_returned(
+    at: &ApplyTarget,
+    key: &RunKey,
+    here: &LocalCluster,
+) -> Result<bool, ApplyError> {
+    Ok(at.source != here.name && at.shard.deleted_under(key).await?.is_some())
 }
 
 fn is_permanent(code: Code) -> bool {

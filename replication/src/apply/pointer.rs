@@ -123,9 +123,12 @@ async fn suppress_as_zombie(
     let retention = txn.decision_context().borrowed().limits.retention;
     let run = loaded(txn, run_id).await?;
     if run.suppress() {
+        let (version, clock) = (run.last_version(), run.execution_info.last_running_clock);
+        let is_outranked = winner.is_some_and(|winner| version < winner.last_version);
+        // Its writer has deleted it, and will not end it if the winner is deleted too.
+        let is_kept = version < run.copy_version();
         // A cluster that began the winner after it had written this run has ended this one, and may let it expire before it can
         // send that end. A run that a reset made has the start time of its base, which tells nothing.
-        let (version, clock) = (run.last_version(), run.execution_info.last_running_clock);
         let follower = winner.filter(|winner| {
             winner.first_version == version
                 && winner.first_clock > clock
@@ -145,7 +148,7 @@ async fn suppress_as_zombie(
                 ..Transition::default()
             },
         )?;
-        if winner.is_some_and(|winner| version < winner.last_version) && !here.wrote(version) {
+        if (is_outranked || is_kept) && !here.wrote(version) {
             timers::stage_first_check(txn, run_id, here)?;
         }
     }

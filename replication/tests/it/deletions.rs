@@ -9,13 +9,14 @@ use replication_peer::{
     ledger::LedgerStore,
     wire::{DELETED_DETAIL, ErasedEvents},
 };
+use scenarios_sim::test_env::simulate;
 
 use crate::{
     forms::Stream,
     losing_side::{deliver, exchange},
-    reapplying::RUN,
+    reapplying::{OTHER, RUN},
     scrub::{self, compare, list},
-    world::{Cluster, NAMESPACE, World, delete, key, namespace},
+    world::{Cluster, NAMESPACE, World, delete, key, namespace, until},
 };
 
 #[tokio::test]
@@ -117,6 +118,49 @@ async fn a_kept_run_returns_although_its_keeper_is_a_standby_again() {
 
     assert_eq!(last_version(east).await, Some(1));
     assert_eq!(last_version(west).await, Some(1));
+}
+
+/// West deletes an open run and starts its id again. East keeps the run, and then receives the next.
+async fn kept_run_loses_its_id() -> World {
+    let world = World::of_this_release().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    delete_and_send(west, 1).await;
+    west.start("wf", OTHER).await;
+    world.fail_over("east", 2);
+    deliver(west, east).await;
+    world
+}
+
+#[tokio::test]
+async fn a_kept_run_ends_if_its_id_was_started_again() {
+    let world = kept_run_loses_its_id().await;
+    let (west, east) = (&world.west, &world.east);
+
+    exchange(east, west).await;
+
+    for cluster in [west, east] {
+        let is_open = cluster.read("wf", RUN, |run| run.is_running());
+        assert_eq!(is_open.await, Some(false));
+        assert_eq!(cluster.current("wf").await.as_deref(), Some(OTHER));
+    }
+}
+
+#[tokio::test]
+async fn a_kept_run_ends_if_the_next_run_of_its_id_was_deleted_too() {
+    simulate();
+    let world = kept_run_loses_its_id().await;
+    let east = &world.east;
+    let next = key("wf", OTHER);
+    delete(&east.shard("wf").await, &next).await.unwrap();
+
+    crate::reapply_task::reload_and_run_tasks(east).await;
+
+    until("east has ended the kept run", || async {
+        east.read("wf", RUN, |run| run.is_running()).await == Some(false)
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -2,9 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{FutureExt, future::BoxFuture};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, try_join_all},
+};
 use parking_lot::Mutex;
 use proto_messages::temporal::api::workflowservice::v1 as api;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    GetWorkflowExecutionRawHistoryV2Request, ImportWorkflowExecutionRequest,
+};
 use scenarios_sim::test_env::simulate;
 use schema_store::{
     memory::MemoryStore,
@@ -15,7 +21,7 @@ use super::{
     losing_side::{cut, heal, take_over},
     pair::*,
 };
-use crate::cluster::{register, start_with_worker, start_with_worker_on, stop, until};
+use crate::cluster::{SHARDS, register, start_with_worker, start_with_worker_on, stop, until};
 
 /// Refuses to store tombstones, and counts the attempts, while it has a count.
 #[derive(Default)]
@@ -73,5 +79,52 @@ async fn the_old_cluster_keeps_a_run_that_the_new_one_has_continued() {
     *held.0.lock() = None;
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert_eq!(west.runs().await.len(), 1);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_standby_refuses_the_import_of_a_deleted_run() {
+    simulate();
+    let west = start_with_worker("west", |_| {}).await;
+    let east = start_with_worker("east", |_| {}).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    west.begin(starting("gone")).await;
+    alike(&west, &east, &["gone"]).await;
+    let keys = (1..=SHARDS).map(|shard| west.store.execution.run_list(shard.into(), None, 1));
+    let key = try_join_all(keys).await.unwrap().concat().remove(0);
+    let execution = run("gone", key.run_id.as_str());
+    let export = GetWorkflowExecutionRawHistoryV2Request {
+        namespace_id: key.namespace_id.to_string(),
+        execution: execution.clone(),
+        maximum_page_size: 10,
+        ..Default::default()
+    };
+    let mut admin = west.admin();
+    let exported = admin.get_workflow_execution_raw_history_v2(export).await;
+    let exported = exported.unwrap().into_inner();
+    let delete = api::DeleteWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: execution.clone(),
+    };
+    let mut workflows = west.workflows();
+    workflows.delete_workflow_execution(delete).await.unwrap();
+    until("east has deleted it", async || east.runs().await.is_empty()).await;
+
+    let mut import = ImportWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        execution,
+        version_history: exported.version_history,
+        history_batches: exported.history_batches,
+        ..Default::default()
+    };
+    let page = east.admin().import_workflow_execution(import.clone()).await;
+    import.token = page.unwrap().into_inner().token;
+    import.history_batches.clear();
+    let refusal = east.admin().import_workflow_execution(import).await;
+
+    let refusal = refusal.unwrap_err();
+    assert!(refusal.message().contains("cluster west"), "{refusal}");
     stop([west, east]).await;
 }
