@@ -1,5 +1,6 @@
 //! One writer per namespace and failover version: the cluster that the version belongs to.
 
+use futures::FutureExt;
 use proto_ids::{FailoverVersion, RunKey};
 
 use super::Stored;
@@ -23,14 +24,17 @@ pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
             ));
         }
         for run in stored.runs() {
+            let current = run.versions.current();
             let branches = run.versions.histories.iter();
             for item in branches.flat_map(|branch| &branch.items) {
+                let has_lost = current.version_of(item.event_id) != Some(item.version);
                 if let Some(owner) = owner_of(item.version)
                     && owner.cluster.name != here
                     && !owner.cluster.is_incomplete
                     && owner.run(&run.key).is_some()
                     && !was_deleted_and_resent(owner, &run.key)
                     && !owner.has(&run.key, item.event_id, item.version)
+                    && !(has_lost && has_discarded(owner, &run.key))
                 {
                     faults.push(format!(
                         "{here}: {}: event {} has version {}, but {} did not write it",
@@ -41,6 +45,17 @@ pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
         }
     }
     faults
+}
+
+/// A cluster that discards unconfirmed writes takes the active cluster's current branch in place of
+/// its copy, and so drops the branches that had lost earlier conflicts.
+fn has_discarded(owner: &Stored<'_>, run: &RunKey) -> bool {
+    let entries = owner.store.audit.audit_read(0, usize::MAX);
+    let entries = entries.now_or_never().and_then(Result::ok);
+    entries.into_iter().flatten().any(|entry| {
+        let line = String::from_utf8_lossy(&entry.data);
+        line.contains("DiscardUnconfirmedWrites") && line.contains(run.run_id.as_str())
+    })
 }
 
 /// The deletion erased the owner's own events. They return batch by batch, if they return at all.
