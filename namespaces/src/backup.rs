@@ -11,6 +11,10 @@ use crate::{error::Refusal, namespace::Namespace, rules::Topology};
 
 /// The record collection with the state of each backup, by namespace id.
 pub const BACKUP_STATUS_COLLECTION: &str = "backup-status";
+/// The same for this database's position in each backup.
+pub const BACKUP_CURSOR_COLLECTION: &str = "backup-cursors";
+/// The same for what operators have asked of each backup's writer.
+pub const BACKUP_REQUEST_COLLECTION: &str = "backup-requests";
 
 /// How long a deleted run or namespace is kept, at most, for its backup to read the last changes.
 pub const FINAL_BACKUP_WITHIN: Duration = Duration::from_secs(60);

@@ -35,7 +35,10 @@ mod suspect_versions;
 mod write_right;
 
 pub use automatic::{Revoker, overrides_witness};
-pub use backup::{BACKUP_STATUS_COLLECTION, FINAL_BACKUP_WITHIN};
+pub use backup::{
+    BACKUP_CURSOR_COLLECTION, BACKUP_REQUEST_COLLECTION, BACKUP_STATUS_COLLECTION,
+    FINAL_BACKUP_WITHIN,
+};
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use copy::{COPY_PROGRESS_COLLECTION, CopyPurpose, CopySource, CopyStage, NamespaceCopy};
@@ -49,7 +52,7 @@ pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use namespaces_keys::{
     AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, Backup, CALLBACK_KEYS_KEY, DURABILITY_KEY, DatabasePair,
     DurabilityRequest, KeyRequest, KeyRoles, PhaseRecord, Policy, RECONNECT_TIMEOUT_KEY,
-    REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
+    REPLICATION_PAUSE_KEY, SHORTER_RETENTION_AFTER, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
 };
 pub use pause::Pause;
 pub use receipts::Receipts;

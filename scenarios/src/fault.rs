@@ -20,6 +20,7 @@ use crate::{
 };
 
 mod armed;
+mod backup;
 mod batch;
 mod buffered;
 mod changes;
@@ -254,6 +255,8 @@ impl Hands<'_> {
                 clusters.try_for_each(|cluster| cluster.replace_settings(to))?;
             }
             Action::Backup { cluster, within } => self.back_up(cluster, *within).await?,
+            Action::RunCopy { cluster } => return Box::pin(self.run_copy(cluster)).await,
+            Action::LoseBackupObjects { share } => return self.lose_backup_objects(*share).await,
             Action::Restore { cluster } => self.restore(cluster).await?,
             Action::RestoreUntold { cluster } => self.restore_untold(cluster).await?,
             Action::ReplaceDatabase { cluster, with } => {

@@ -2,7 +2,7 @@
 //! configuration files, certificates, a database server where asked for, and between clusters links
 //! that can be cut.
 
-mod backup;
+pub(crate) mod backup;
 mod cassandra;
 mod certificates;
 mod cluster;
@@ -35,6 +35,7 @@ pub(crate) use setup::{
 pub(crate) use tables::{Place, Value};
 
 use crate::{
+    definition,
     definition::{Drill, Store},
     giant::Giant,
     workload::Side,
@@ -121,7 +122,7 @@ impl World {
             false => None,
         };
         let backup = if drill.world.backup {
-            Some(BackupStorage::start(&machine, dir).await?)
+            Some(BackupStorage::start(&machine, &drill.world, dir).await?)
         } else {
             None
         };
@@ -181,6 +182,39 @@ impl World {
             cluster.wait_ready().await?;
         }
         Ok(world)
+    }
+
+    /// Starts one process on a copy of a simulated cluster's database. It reaches only the storage
+    /// of the backup.
+    pub(crate) async fn start_copy(&self, name: &str, step: usize) -> anyhow::Result<Cluster> {
+        let storage = (self.backup.as_ref()).context("this step requires world.backup")?;
+        let index = self.clusters.iter().position(|it| it.name == name);
+        let index = index.with_context(|| format!("there is no cluster {name:?}"))?;
+        let mut copy = Cluster::prepare(cluster::Plan {
+            machine: &self.machine,
+            world: &definition::World {
+                processes: vec!["all".to_owned()],
+                ..storage.world.clone()
+            },
+            dir: storage.dir.join(format!("{name}-copy-{}", step + 1)),
+            name,
+            index,
+            database: None,
+            keyspace: None,
+            tls: None,
+            authorization: None,
+            client_tls: None,
+            witness: self.witness.as_ref().and_then(|it| it.address_for(name)),
+            archival: Some(storage.configuration()),
+        })?;
+        if let Some((copy, original)) = copy.disk().zip(self.clusters[index].disk()) {
+            copy.copy_from(original);
+        }
+        let ports = vec![storage.port(), copy.frontend().port()];
+        copy.processes[0].confine(ports);
+        copy.start()?;
+        copy.wait_ready().await?;
+        Ok(copy)
     }
 
     /// Returns the world of a live drill. It has no process, link or database that a step could reach.

@@ -31,6 +31,7 @@ const SIMULATED: &[&str] = &[
     "namespaces",
     "replication",
     "replication/backup",
+    "replication/backup/log",
     "replication/ndc",
     "replication/peer",
     "replication/verify",

@@ -19,7 +19,7 @@ mod visibility;
 
 pub use admission::uris_overlap;
 pub use backlog::{Backlog, BacklogEntry, Trigger};
-pub use backup_store::BackupStore;
+pub use backup_store::{BackupStore, Created, StorageLimitation, canonical_uri};
 pub use error::ArchiveError;
 pub use history::{ArchivedHistory, HistoryPage, HistoryWriter, Order, is_page_token};
 pub use location::{Location, Provider, Providers};

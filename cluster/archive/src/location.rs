@@ -32,11 +32,11 @@ pub struct Providers {
 #[derive(Clone)]
 pub struct Location {
     pub(crate) layout: Layout,
-    storage: Storage,
+    pub(crate) storage: Storage,
 }
 
 #[derive(Clone)]
-enum Storage {
+pub(crate) enum Storage {
     Directory(Directory),
     Bucket(Bucket),
 }

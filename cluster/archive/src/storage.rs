@@ -14,3 +14,4 @@ pub use self::{
 };
 pub(crate) use bucket::Bucket;
 pub(crate) use directory::{Directory, PartialFile};
+pub(crate) use object_store::{LISTING_MAX, too_large};

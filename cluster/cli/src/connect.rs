@@ -296,7 +296,13 @@ impl Server {
         self.error_since("0.6.0", action, status)
     }
 
-    fn error_since(&self, release: &str, action: &str, status: tonic::Status) -> anyhow::Error {
+    /// The same for a call that `release` has added.
+    pub(crate) fn error_since(
+        &self,
+        release: &str,
+        action: &str,
+        status: tonic::Status,
+    ) -> anyhow::Error {
         let cause = match status.code() {
             tonic::Code::Unimplemented => {
                 anyhow::anyhow!("this needs a server with Meridian {release} or later")

@@ -73,9 +73,10 @@ Runbook: docs/runbooks/switchover.md";
 pub(crate) const BACKUP: &str = "\
 Examples:
   meridian namespace backup enable --namespace orders --to s3://backups/orders --retention 7d
+  meridian namespace backup verify --from s3://backups/orders --region eu-west-1
   meridian namespace backup erase --from s3://backups/orders --workflow-id order-17
 
-Guide: docs/guides/restore-a-namespace.md";
+Guide: docs/guides/back-up-a-namespace.md";
 
 pub(crate) const RESTORE: &str = "\
 Examples:

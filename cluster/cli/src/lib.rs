@@ -17,6 +17,7 @@ macro_rules! tell {
 
 mod audit;
 mod automatic;
+mod backup_gap;
 mod certificates;
 mod clusters;
 mod completeness;

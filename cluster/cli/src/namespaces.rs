@@ -83,7 +83,7 @@ pub enum NamespaceCommand {
     /// The command reads both clusters directly: point --address at one and --also at the other.
     #[command(after_help = crate::help::REJOIN)]
     Rejoin(rejoin::RejoinArgs),
-    /// Back a namespace up continuously, or erase a workflow from its backup.
+    /// Back a namespace up continuously, check its backup, or erase a workflow from it.
     #[command(subcommand, after_help = crate::help::BACKUP)]
     Backup(backup::BackupCommand),
     /// Copy a namespace's runs, as of a time, into a new namespace.

@@ -1,7 +1,7 @@
 //! Changes a namespace with the authority of its caller.
 
 use cluster_authorization::Caller;
-use cluster_rpc::status;
+use cluster_rpc::{guard::Callers, status};
 use namespaces::{ChangeNote, Manager, Refusal, rules::Authority};
 use proto_rpcs::Rpc;
 use tonic::{Request, Status};
@@ -35,6 +35,19 @@ impl Host {
             _ if extensions.get::<CallsAsCluster>().is_some() => attempt(Authority::Peer).await,
             None if self.is_authorized => {
                 return Err(status::unauthorized("the caller is not authenticated"));
+            }
+            None if extensions.get() == Some(&Callers::Anybody) => {
+                match attempt(Authority::Anonymous).await {
+                    Err(Refusal::NeedsClusterAdmin(change)) => {
+                        return Err(Status::permission_denied(format!(
+                            "{change} is disabled on this port, because it is reachable from other \
+                             machines and does not authenticate callers. Use the port in \
+                             services.frontend.rpc.peerPort, or set \
+                             global.tls.frontend.server.requireClientAuth"
+                        )));
+                    }
+                    result => result,
+                }
             }
             None => attempt(Authority::ClusterAdmin).await,
             Some(caller) => {

@@ -95,7 +95,7 @@ const PEERS_MAX: usize = 1_024;
 pub enum Callers {
     /// They are on this machine, or have proved who they are by a certificate.
     Known,
-    /// Any process that can reach the port.
+    /// Any process that can reach the port. The extensions of its requests have this value.
     Anybody,
 }
 
@@ -404,6 +404,9 @@ where
         let (uri, others) = (request.uri().clone(), self.layer.others.clone());
         if let Some(peer) = &peer {
             request.extensions_mut().insert(peer.clone());
+        }
+        if self.layer.callers == Callers::Anybody {
+            request.extensions_mut().insert(Callers::Anybody);
         }
         let mut allowed = self.layer.check(peer.as_ref(), uri.path());
         if let Some(gateway) = ThroughGateway::take(request.headers_mut()) {

@@ -56,6 +56,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         cluster_history::SETTINGS,
         cluster_worker::SETTINGS,
         replication::SETTINGS,
+        replication_backup::SETTINGS,
         replication_failover::SETTINGS,
         replication_peer::SETTINGS,
         replication_verify::SETTINGS,

@@ -65,8 +65,7 @@ impl Shard {
     pub(crate) fn is_backed_up_here(&self, id: &NamespaceId) -> bool {
         let deps = &self.0.host.deps;
         let namespace = deps.registry.by_id(id);
-        namespace
-            .is_some_and(|n| n.backup().is_some() && n.is_active_in(&deps.clusters.current_name()))
+        namespace.is_some_and(|n| n.backup().is_some() && n.lives_in(&deps.clusters.current_name()))
     }
 
     /// Starts a watch for [`Self::changed_runs`] that already holds the namespace's changes after

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use crate::{
     commit::Pending,
+    confirmation::Unconfirmed,
     error::{ReadError, ShardError},
     record,
     shard::{Shard, key_of},
@@ -38,6 +39,15 @@ impl Shard {
     ) -> Result<T, ShardError> {
         let (value, gate) = (read.durable().await?, self.confirmation_gate());
         gate.release(value, (namespace_id, workflow_id), None).await
+    }
+
+    /// Waits until the standby of a synchronous namespace has what [`Self::glance`] has returned.
+    pub async fn confirm_glance(&self, key: &RunKey) -> Result<(), ShardError> {
+        let (gate, workflow) = (
+            self.confirmation_gate(),
+            (&key.namespace_id, &key.workflow_id),
+        );
+        gate.release(Unconfirmed::new(()), workflow, None).await
     }
 
     /// [`Self::read`] for scans: a run that is not in memory is read from the store and not kept.

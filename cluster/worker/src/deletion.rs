@@ -7,8 +7,9 @@ use cluster_jobs::{Job, Next, Run};
 use cluster_rpc::HistoryClient;
 use futures::{StreamExt, stream};
 use namespaces::{
-    BACKUP_STATUS_COLLECTION, COPY_PROGRESS_COLLECTION, Deletion, FINAL_BACKUP_WITHIN, Namespace,
-    PacedWatch, REFRESH_INTERVAL, ReconnectedWorkers, Refusal,
+    BACKUP_CURSOR_COLLECTION, BACKUP_REQUEST_COLLECTION, BACKUP_STATUS_COLLECTION,
+    COPY_PROGRESS_COLLECTION, Deletion, FINAL_BACKUP_WITHIN, Namespace, PacedWatch,
+    REFRESH_INTERVAL, ReconnectedWorkers, Refusal,
 };
 use proto_ids::{RunKey, ShardId, Timestamp};
 use proto_messages::{
@@ -143,7 +144,12 @@ async fn wipe(deps: &WorkerDeps, namespace: &Namespace) -> Result<bool, StoreErr
     }
     unlist(deps, namespace).await?;
     ReconnectedWorkers::delete(&*deps.store.record, &namespace.id).await?;
-    for collection in [BACKUP_STATUS_COLLECTION, COPY_PROGRESS_COLLECTION] {
+    for collection in [
+        BACKUP_CURSOR_COLLECTION,
+        BACKUP_REQUEST_COLLECTION,
+        BACKUP_STATUS_COLLECTION,
+        COPY_PROGRESS_COLLECTION,
+    ] {
         let (records, key) = (&deps.store.record, namespace.id.as_str());
         if let Some(value) = records.record_get(collection, key).await? {
             records.record_delete(collection, key, &value).await?;

@@ -71,7 +71,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: In cluster {{ $labels.cluster }}, the backup of {{ $labels.namespace }} cannot restore the last two minutes.
-          runbook_url: docs/guides/restore-a-namespace.md#monitor-the-backup
+          runbook_url: docs/guides/back-up-a-namespace.md#monitor-the-backup
 
       - alert: MeridianScheduledTimesMissed
         # A process that starts after an outage exports its first misses without an earlier 0.

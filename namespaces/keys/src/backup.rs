@@ -11,6 +11,9 @@ pub const BACKUP_KEY: &str = "meridian.backup";
 pub const BACKUP_RETENTION: RangeInclusive<Duration> =
     Duration::from_secs(60)..=Duration::from_secs(3_650 * 86_400);
 
+/// How long a backup keeps its times after its retention was shortened.
+pub const SHORTER_RETENTION_AFTER: Duration = Duration::from_secs(86_400);
+
 /// Whether a namespace is backed up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupSetting {

@@ -11,7 +11,9 @@ mod phase;
 mod policy;
 mod reconnect_timeout;
 
-pub use backup::{BACKUP_KEY, BACKUP_RETENTION, Backup, BackupSetting, InvalidBackup};
+pub use backup::{
+    BACKUP_KEY, BACKUP_RETENTION, Backup, BackupSetting, InvalidBackup, SHORTER_RETENTION_AFTER,
+};
 pub use callback_keys::{CALLBACK_KEYS_KEY, KeyRequest, KeyRoles};
 pub use durability::{DURABILITY_KEY, DurabilityRequest, SyncPair};
 pub use phase::{DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPhase};

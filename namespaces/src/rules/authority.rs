@@ -21,6 +21,8 @@ pub(crate) const PROTECTED_KEYS: [&str; 7] = [
     REPLICATION_PAUSE_KEY,
 ];
 
+const LEVEL_6_KEYS: [&str; 3] = [BACKUP_KEY, CALLBACK_KEYS_KEY, RECONNECT_TIMEOUT_KEY];
+
 /// On whose behalf a change is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authority {
@@ -29,10 +31,14 @@ pub enum Authority {
         /// False if the cluster reserves failovers for its own admins.
         may_fail_over: bool,
     },
-    /// An admin of the whole cluster. Without authorization, every caller is one.
+    /// An admin of the whole cluster. Without authorization, every caller of a guarded port is one.
     ClusterAdmin,
+    /// Any caller of a port that other machines can reach, and that authenticates nobody.
+    Anonymous,
     /// Another cluster, which has applied this rule to its own callers.
     Peer,
+    /// A Meridian cluster of release 0.5.0. Its tenants can set the keys that it does not know.
+    PeerWithoutBackups,
     /// A Temporal cluster, or a Meridian cluster before 0.5.0. Its tenants can set any key.
     PeerWithoutSync,
     /// This cluster's own jobs and operations.
@@ -60,6 +66,10 @@ impl Authority {
             (Self::Server | Self::Peer | Self::ClusterAdmin, _) => true,
             (Self::Tenant { may_fail_over }, ProtectedChange::Failover) => may_fail_over,
             (Self::Tenant { .. }, _) => false,
+            // Such a port refuses the backup service too.
+            (Self::Anonymous, change) => change != ProtectedChange::Key(BACKUP_KEY),
+            (Self::PeerWithoutBackups, ProtectedChange::Key(key)) => !LEVEL_6_KEYS.contains(&key),
+            (Self::PeerWithoutBackups, _) => true,
             // Its drills pause replication with this key. It would not honour the others.
             (Self::PeerWithoutSync, ProtectedChange::Key(key)) => key == REPLICATION_PAUSE_KEY,
             (Self::PeerWithoutSync, _) => true,
@@ -202,6 +212,16 @@ mod tests {
             assert_eq!(allowed(before, |n| n.description = "new".into()), ALL);
             assert_eq!(allowed(before, |n| n.retention *= 2), ALL);
             assert_eq!(allowed(before, |n| n.clusters.push("north".into())), ALL);
+        }
+    }
+
+    #[test]
+    fn no_path_that_refuses_the_backup_service_changes_the_setting() {
+        for authority in [TENANT, Anonymous, PeerWithoutBackups, PeerWithoutSync] {
+            assert!(!authority.allows(ProtectedChange::Key(BACKUP_KEY)));
+        }
+        for authority in [Anonymous, PeerWithoutBackups] {
+            assert!(authority.allows(ProtectedChange::Key(DURABILITY_KEY)));
         }
     }
 

@@ -311,6 +311,8 @@ impl<'a> Message<'a> {
             || release.is_some_and(|release| release.format_level < FormatLevel::V5);
         if is_outdated && self.task.rewind_version.is_none() {
             Authority::PeerWithoutSync
+        } else if release.is_some_and(|release| release.format_level < FormatLevel::V6) {
+            Authority::PeerWithoutBackups
         } else {
             Authority::Peer
         }

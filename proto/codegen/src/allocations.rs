@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use heck::{ToSnakeCase, ToUpperCamelCase};
+use heck::{ToShoutySnakeCase, ToSnakeCase, ToUpperCamelCase};
 use prost_types::{
     DescriptorProto, FieldDescriptorProto, FileDescriptorSet,
     field_descriptor_proto::{Label, Type},
@@ -10,7 +10,17 @@ use prost_types::{
 
 use crate::{Layer, messages::BOXED_EVENTS};
 
-/// The requests and the messages in them, by full name with a leading dot. The table has the same order.
+/// Messages that are read from a backup's storage. They are input, like requests.
+const STORED: [&str; 5] = [
+    ".meridian.backup.v1.LogManifest",
+    ".meridian.backup.v1.Manifest",
+    ".meridian.backup.v1.Segment",
+    ".meridian.backup.v1.SegmentKeys",
+    ".temporal.api.history.v1.History",
+];
+
+/// The requests, the stored messages and the messages in them, by full name with a leading dot. The
+/// table has the same order.
 pub(crate) struct Allocations(BTreeMap<String, DescriptorProto>);
 
 impl Allocations {
@@ -22,6 +32,7 @@ impl Allocations {
         let services = files.file.iter().flat_map(|file| &file.service);
         let methods = services.flat_map(|service| &service.method);
         let mut todo: Vec<_> = methods.map(|m| m.input_type().to_owned()).collect();
+        todo.extend(STORED.map(str::to_owned));
         let mut reachable = BTreeMap::new();
         while let Some(name) = todo.pop() {
             if let Some(message) = all.0.remove(&name) {
@@ -48,6 +59,18 @@ impl Allocations {
             format!("&[{}]", fields.join(", "))
         });
         format!("&[{}]", rows.collect::<Vec<_>>().join(",\n"))
+    }
+
+    /// Returns a Rust constant for each stored message that is in the table.
+    pub(crate) fn stored_types(&self) -> String {
+        let constants = STORED.iter().filter_map(|message| {
+            let name = message.rsplit('.').next()?.to_shouty_snake_case();
+            let index = self.index(message)?;
+            Some(format!(
+                "pub static {name}: MessageType = MessageType(super::ALLOCATIONS, {index});\n"
+            ))
+        });
+        constants.collect()
     }
 
     fn add(&mut self, scope: &str, messages: &[DescriptorProto]) {

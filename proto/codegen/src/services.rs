@@ -24,6 +24,7 @@ use crate::{
 
 /// Writes the clients and servers of these layers to `services.rs`, and the table for their
 /// decoding budget to `allocations.rs`. The crate must define that table as `ALLOCATIONS`.
+/// `stored.rs` names the table's rows for the messages of backups.
 pub fn generate_services(layers: RangeInclusive<Layer>) -> Result {
     let fds = Descriptors::compile(layers)?.pruned;
     let messages = Messages::of(&fds);
@@ -31,6 +32,10 @@ pub fn generate_services(layers: RangeInclusive<Layer>) -> Result {
     fs::write(
         env_path("OUT_DIR")?.join("allocations.rs"),
         allocations.table(),
+    )?;
+    fs::write(
+        env_path("OUT_DIR")?.join("stored.rs"),
+        allocations.stored_types(),
     )?;
     let mut config = prost_build::Config::new();
     import_packages(&mut config, &fds, |_| true);

@@ -176,6 +176,12 @@ mutants! {
     StaleCacheKept = "stale-cache-kept",
     /// A backup reports a time as restorable although changes before it are still unread.
     BackupIgnoresUnread = "backup-ignores-unread",
+    /// A database that is behind the backup's log writes the backup.
+    BackupAdmitsCopy = "backup-admits-copy",
+    /// The writer of a backup does not record the segments that it finds missing.
+    BackupIgnoresLoss = "backup-ignores-loss",
+    /// A standby forgets its changes before the backup has them.
+    BackupStandbyAhead = "backup-standby-ahead",
 }
 
 #[cfg(debug_assertions)]

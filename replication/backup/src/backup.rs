@@ -1,31 +1,33 @@
 //! The job that keeps the backups of namespaces current, and reports their state.
 //!
-//! The active cluster writes a backup. A standby reads its manifests, so that its status shows what
-//! it could restore, and whether it could continue the backup after a failover.
+//! The active cluster writes a backup once its log admits it. A standby follows the log, so that its
+//! status shows what it could restore, and so that it can continue the chain after a move.
 
 mod buffer;
+mod candidate;
 mod changes;
+mod follower;
+mod garbage;
+mod log;
+mod opening;
+mod recorder;
 mod retention;
+mod status;
 mod writer;
 
 use std::time::Duration;
 
+use cluster_archive::canonical_uri;
 use cluster_jobs::{Jobs, KeyTask, KeyedJob, Next, Placement, Run};
 use cluster_runtime::Metrics;
-use namespaces::{BACKUP_STATUS_COLLECTION, Backup, FINAL_BACKUP_WITHIN, Namespace, PacedWatch};
+use namespaces::{Backup, FINAL_BACKUP_WITHIN, Namespace, PacedWatch};
 use prometheus::GaugeVec;
-use proto_failover::meridian::backup::v1::BackupStatus;
 use proto_ids::NamespaceId;
-use proto_messages::time::duration_to_proto;
 
-use self::writer::Writer;
-use crate::{
-    deps::BackupDeps,
-    error::{Error, Result},
-    record::Record,
-    storage::{Catalog, Objects, Restorable},
-    times,
+use self::{
+    candidate::Candidacy, follower::Follower, log::Log, status::Observation, writer::Writer,
 };
+use crate::{deps::BackupDeps, error::Result, requests};
 
 /// From the start of one round to the next. The change log delays a run by up to 18 s more.
 const ROUND_EVERY: Duration = Duration::from_secs(5);
@@ -41,20 +43,19 @@ struct BackupJob {
 struct BackupTask {
     deps: BackupDeps,
     id: NamespaceId,
-    /// Dropped after an error, so that the next round starts from what the storage has.
-    writer: Option<Writer>,
+    /// It outlasts an error of the storage, so that the next round retries the failed request.
+    role: Option<(Log, Role)>,
     latest_time: GaugeVec,
     /// The name under which the gauge is exported.
     label: String,
     is_failing: bool,
 }
 
-/// What a round has found.
-struct Observation {
-    restorable: Option<Restorable>,
-    /// Why the round could not cover all shards.
-    error: Option<Error>,
-    has_more: bool,
+enum Role {
+    Follower(Follower),
+    /// The namespace is active here, but the log has not admitted this host.
+    Candidate,
+    Writer(Box<Writer>),
 }
 
 pub(crate) fn start(deps: &BackupDeps, metrics: &Metrics, jobs: &Jobs) {
@@ -76,7 +77,7 @@ pub(crate) fn start(deps: &BackupDeps, metrics: &Metrics, jobs: &Jobs) {
         BackupTask {
             deps: deps.clone(),
             id: id.clone(),
-            writer: None,
+            role: None,
             latest_time: latest_time.clone(),
             label: namespace.map(|n| n.name.to_string()).unwrap_or_default(),
             is_failing: false,
@@ -117,19 +118,24 @@ impl KeyTask for BackupTask {
         let namespace = namespace.filter(|namespace| is_backed_up(&self.deps, namespace));
         let Some((backup, namespace)) = namespace.and_then(|n| Some((n.backup()?, n))) else {
             // The time for a deleted namespace's last backup ends without a new listing.
-            self.writer = None;
+            self.role = None;
             self.remove_gauge();
             return Next::WhenWoken;
         };
         let observed = Box::pin(self.observe(&namespace, &backup)).await;
         let has_more = observed.as_ref().is_ok_and(|found| found.has_more);
-        if let Some(error) = observed
-            .as_ref()
-            .map_or_else(Some, |found| found.error.as_ref())
-        {
+        let error = (observed.as_ref()).map_or_else(Some, |found| found.error.as_ref());
+        if let Some(error) = error {
             run.failed(error);
         }
-        if let Err(error) = self.report(&namespace, &backup, observed).await {
+        let needs_operator = (observed.as_ref()).map_or(true, |it| it.status.needs_successor);
+        if let (Some(error), true, false) = (error, needs_operator, self.is_failing) {
+            tracing::warn!(namespace = %namespace.name, uri = backup.uri, %error,
+                "cannot use the namespace's backup; retrying");
+        }
+        self.is_failing = needs_operator;
+        let gauge = self.latest_time.with_label_values(&[&self.label]);
+        if let Err(error) = status::store(&self.deps, &namespace, &backup, observed, &gauge).await {
             run.failed(format!("cannot store the state of the backup: {error}"));
         }
         Next::Period(if has_more {
@@ -141,69 +147,45 @@ impl KeyTask for BackupTask {
 }
 
 impl BackupTask {
-    /// Continues the backup in the active cluster, and reads it in a standby.
     async fn observe(&mut self, namespace: &Namespace, backup: &Backup) -> Result<Observation> {
-        let writer = self.writer.take();
-        if !namespace.is_active_in(&self.deps.clusters.current_name()) {
-            let catalog = Catalog::read(&Objects::open(&self.deps, &backup.uri)?).await?;
-            catalog.check_owner(&namespace.id)?;
-            let missing = "this cluster finds no backup there; all clusters need the same storage";
-            return Ok(Observation {
-                restorable: catalog.restorable(),
-                error: (catalog.chains.is_empty()).then(|| Error::Unavailable(missing.to_owned())),
-                has_more: false,
-            });
-        }
-        let mut writer = match writer.filter(|writer| writer.is_for(namespace, backup)) {
-            Some(writer) => writer,
-            None => Writer::open(&self.deps, namespace, backup).await?,
+        let is_active = namespace.is_active_in(&self.deps.clusters.current_name());
+        let is_usable = |(log, role): &(Log, Role)| {
+            let fits = match role {
+                Role::Follower(_) => !is_active,
+                Role::Candidate => is_active,
+                Role::Writer(writer) => is_active && writer.is_for(namespace),
+            };
+            fits && !log.is_outdated() && log.uri() == canonical_uri(&backup.uri)
         };
-        let round = writer.round(namespace, backup).await?;
-        let restorable = writer.restorable();
-        self.writer = Some(writer);
-        Ok(Observation {
-            restorable,
-            has_more: round.has_more && round.error.is_none(),
-            error: round.error,
-        })
-    }
-
-    async fn report(
-        &mut self,
-        namespace: &Namespace,
-        backup: &Backup,
-        observed: Result<Observation>,
-    ) -> Result<()> {
-        if let (Err(error), false) = (&observed, self.is_failing) {
-            tracing::warn!(namespace = %namespace.name, uri = backup.uri, %error,
-                "cannot use the namespace's backup; retrying");
+        let (log, role) = match self.role.take().filter(is_usable) {
+            Some(current) => self.role.insert(current),
+            None => {
+                let log = Log::open(&self.deps, &namespace.id, &backup.uri).await?;
+                let role = if is_active {
+                    Role::Candidate
+                } else {
+                    Role::Follower(Follower::default())
+                };
+                self.role.insert((log, role))
+            }
+        };
+        loop {
+            let requests = async || requests::load(&self.deps, &namespace.id, log.uri()).await;
+            match role {
+                Role::Follower(follower) => return follower.round(log, namespace).await,
+                Role::Writer(writer) => {
+                    let requests = requests().await?;
+                    return writer.round(log, namespace, backup, requests).await;
+                }
+                Role::Candidate => {
+                    let declared_after = requests().await?.value.succeed_after;
+                    match candidate::apply(log, namespace, declared_after).await? {
+                        Candidacy::Admitted(writer) => *role = Role::Writer(writer),
+                        Candidacy::Pending(observation) => return Ok(*observation),
+                    }
+                }
+            }
         }
-        self.is_failing = observed.is_err();
-        if namespace.is_deleted() {
-            // A record that is written now could outlive the removal of the namespace.
-            return Ok(());
-        }
-        let record = Record::load(&self.deps, BACKUP_STATUS_COLLECTION, &namespace.id);
-        let mut record: Record<BackupStatus> = record.await?;
-        let status = &mut record.value;
-        if status.uri != backup.uri {
-            *status = BackupStatus::default();
-        }
-        status.namespace = namespace.name.to_string();
-        status.uri.clone_from(&backup.uri);
-        status.retention = Some(duration_to_proto(backup.retention));
-        // After an error, the times that were last observed stay, and grow old.
-        let error = observed.map_or_else(Some, |found| {
-            status.earliest_time = found.restorable.and_then(|r| times::to_wire(r.earliest));
-            status.latest_time = found.restorable.and_then(|r| times::to_wire(r.latest));
-            found.error
-        });
-        status.error = error.map(|error| error.to_string()).unwrap_or_default();
-        let seconds = times::from_wire(status.latest_time).millis() as f64 / 1_000.0;
-        self.latest_time
-            .with_label_values(&[&self.label])
-            .set(seconds);
-        record.save().await
     }
 
     fn remove_gauge(&self) {

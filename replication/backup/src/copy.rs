@@ -20,6 +20,7 @@ use cluster_runtime::retry;
 use namespaces::{COPY_PROGRESS_COLLECTION, Namespace, PacedWatch};
 use proto_failover::meridian::backup::v1::CopyProgress;
 use proto_ids::NamespaceId;
+use replication_backup_log::times;
 use tokio::time::Instant;
 
 pub(crate) use self::{plan::Plan, preview::preview};
@@ -27,7 +28,6 @@ use crate::{
     deps::BackupDeps,
     error::{Error, Result},
     record::Record,
-    times,
 };
 
 const RETRY: retry::Policy =

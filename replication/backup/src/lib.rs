@@ -11,16 +11,18 @@
 
 mod backup;
 mod copy;
+mod cursor;
 mod deps;
 mod error;
 mod record;
+mod requests;
 mod scan;
 mod service;
-mod storage;
-mod times;
+mod settings;
 
 pub use deps::BackupDeps;
 pub use service::Backups;
+pub use settings::SETTINGS;
 
 /// Starts the jobs of the worker service.
 pub fn start_jobs(

@@ -8,11 +8,11 @@ use proto_ids::{NamespaceId, RunKey, ShardId, Timestamp};
 use proto_replication::meridian::replication::v1::{
     ExportRunsRequest, ExportedRun, RunToExport, ShardRunKey,
 };
+use replication_backup_log::times;
 
 use crate::{
     deps::BackupDeps,
     error::{Error, Result, in_time},
-    times,
 };
 
 /// The runs in a page, unless the caller needs fewer.

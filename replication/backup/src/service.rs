@@ -1,19 +1,18 @@
 //! The operators' calls, on a frontend. Authorization admits only cluster admins to them.
 
+mod control;
 mod copies;
 mod erase;
 
-use cluster_archive::uris_overlap;
 use cluster_audit::{Action, Actor};
 use cluster_rpc::{origin, status};
 use cluster_runtime::TaskKind;
 use proto_failover::meridian::backup::v1::{
-    CopyInfo, CopyName, CopyOptions, EraseWorkflowRequest, Erasure, PrepareBackupRequest,
-    PrepareBackupResponse, PreviewRestoreRequest, RestorePreview, Source, StartCopyRequest,
-    source::Kind,
+    BackupControl, ControlBackupRequest, ControlBackupResponse, CopyInfo, CopyName, CopyOptions,
+    EraseWorkflowRequest, Erasure, PrepareBackupRequest, PrepareBackupResponse,
+    PreviewRestoreRequest, RestorePreview, Source, StartCopyRequest, source::Kind,
 };
 use proto_failover_service::meridian::backup::v1::backup_service_server::BackupService;
-use proto_ids::NamespaceId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, codegen::BoxStream};
@@ -22,7 +21,6 @@ use crate::{
     copy::{self, Plan},
     deps::BackupDeps,
     error::{Error, Result, in_storage_time},
-    storage::{Catalog, Objects},
 };
 
 /// Implements `BackupService`.
@@ -35,14 +33,40 @@ impl BackupService for Backups {
         request: Request<PrepareBackupRequest>,
     ) -> std::result::Result<Response<PrepareBackupResponse>, Status> {
         let PrepareBackupRequest { namespace, uri } = request.get_ref();
-        check_text(&[namespace, uri])?;
+        check_text(&[namespace])?;
+        let uri = match uri.as_str() {
+            "" => control::last_uri(&self.0, namespace).await?,
+            uri => uri.to_owned(),
+        };
+        check_text(&[&uri])?;
+        check_no_secret(&uri)?;
         let action = action("PrepareBackup", namespace, format!("{namespace} to {uri}"));
-        let prepare = in_storage_time(prepare(&self.0, namespace, uri));
-        audited(&self.0, &actor(&request), action, prepare, |()| {
-            String::new()
-        })
-        .await?;
-        Ok(Response::new(PrepareBackupResponse {}))
+        let prepare = in_storage_time(control::prepare(&self.0, namespace, &uri));
+        let actor = actor(&request);
+        let prepared = audited(&self.0, &actor, action, prepare, |_| String::new());
+        Ok(Response::new(prepared.await?))
+    }
+
+    async fn control_backup(
+        &self,
+        request: Request<ControlBackupRequest>,
+    ) -> std::result::Result<Response<ControlBackupResponse>, Status> {
+        let (namespace, control) = (&request.get_ref().namespace, request.get_ref().control());
+        check_text(&[namespace])?;
+        let what = match control {
+            BackupControl::Unspecified => {
+                return Err(status::invalid_argument("the request names no control"));
+            }
+            BackupControl::Flush => "FlushBackup",
+            BackupControl::Base => "BeginBackupBase",
+            BackupControl::Succeed | BackupControl::Displace => "DeclareBackupSuccessor",
+            BackupControl::Expire => "ExpireBackup",
+        };
+        let action = action(what, namespace, namespace.clone());
+        let work = control::run(&self.0, namespace, control);
+        let actor = actor(&request);
+        let done = audited(&self.0, &actor, action, work, |_| String::new());
+        Ok(Response::new(done.await?))
     }
 
     async fn start_copy(
@@ -52,6 +76,7 @@ impl BackupService for Backups {
         let message = request.get_ref();
         let source = source_text(message.source.as_ref());
         check_text(&[&message.namespace, source])?;
+        check_no_secret(source)?;
         let is_rehearsal = message
             .options
             .is_some_and(|options| options.rehearsal.is_some());
@@ -148,6 +173,7 @@ impl BackupService for Backups {
             workflow_id,
         } = request.into_inner();
         check_text(&[&uri, &workflow_id])?;
+        check_no_secret(&uri)?;
         let (sender, receiver) = mpsc::channel(1);
         let deps = self.0.clone();
         // It continues without its caller, so that the audit log gets its result.
@@ -171,24 +197,17 @@ impl BackupService for Backups {
     }
 }
 
-async fn prepare(deps: &BackupDeps, name: &str, uri: &str) -> Result<()> {
-    let namespace = deps.manager.get(&name.into()).await?;
-    let objects = Objects::open(deps, uri)?;
-    check_apart(deps, &namespace.id, uri)?;
-    deps.archives.prepare_backup(&objects.store).await?;
-    Catalog::read(&objects).await?.check_owner(&namespace.id)
-}
-
-/// An operator removes a backup by deleting all objects below its URI, so none may contain another.
-fn check_apart(deps: &BackupDeps, id: &NamespaceId, uri: &str) -> Result<()> {
-    for other in deps.registry.all().iter().filter(|other| other.id != *id) {
-        if let Some(backup) = other.backup().filter(|b| uris_overlap(&b.uri, uri)) {
-            return Err(Error::Refused(format!(
-                "{} has the backup of another namespace ({}); choose a URI that is neither inside \
-                 it nor above it",
-                backup.uri, other.name
-            )));
-        }
+/// Refuses a URI with credentials or a signed query before the audit log gets it.
+fn check_no_secret(uri: &str) -> std::result::Result<(), Status> {
+    let rest = uri.split_once("://").map_or("", |(_, rest)| rest);
+    let has_credentials = rest.split_once('@').is_some_and(|(user, _)| {
+        !user.starts_with('/') && (user.contains(':') || !user.contains('/'))
+    });
+    if has_credentials || rest.contains('?') {
+        return Err(status::invalid_argument(
+            "a backup's URI must not contain credentials or a query; the servers' own credentials \
+             are used",
+        ));
     }
     Ok(())
 }

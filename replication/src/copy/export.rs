@@ -89,6 +89,8 @@ async fn find(
     if matches!(&found, Ok(Found::Run(snapshot)) if snapshot.has_started_task) {
         found = shard.read_stored(&key, read).await;
     }
+    // A takeover discards unconfirmed writes, and its backup continues the same chain.
+    shard.confirm_glance(&key).await.map_err(status::shard)?;
     found.or_else(|error| absence(error).map(Found::Absent))
 }
 

@@ -18,6 +18,8 @@ use crate::Simulation;
 const LATENCY_MAX: Duration = Duration::from_millis(300);
 /// The share of the calls that fail without an effect. As many fail after it.
 const FAILURE_RATE: f64 = 0.01;
+/// Few, so that short drills list several pages.
+const PAGE_KEYS: usize = 40;
 
 /// One bucket, which has any name and accepts any token.
 pub struct Bucket {
@@ -61,6 +63,17 @@ impl Bucket {
         format!("http://{}", self.address)
     }
 
+    /// The port of its API.
+    pub fn port(&self) -> u16 {
+        self.address.port()
+    }
+
+    /// Deletes the objects whose keys `is_lost` selects, and returns their number.
+    pub fn lose(&self, mut is_lost: impl FnMut(&str) -> bool) -> usize {
+        let mut objects = self.objects.0.lock();
+        objects.extract_if(.., |key, _| is_lost(key)).count()
+    }
+
     /// Returns a credentials file whose tokens come from this bucket.
     pub fn credentials(&self) -> Value {
         let token_url = format!("{}/token", self.endpoint());
@@ -98,8 +111,8 @@ async fn serve<B: BodyExt<Data = Bytes>>(
         None => None,
     };
     let (status, body) = match result {
-        Some(Some(body)) => (StatusCode::OK, body),
-        Some(None) => (StatusCode::NOT_FOUND, Bytes::new()),
+        Some(Ok(body)) => (StatusCode::OK, body),
+        Some(Err(status)) => (status, Bytes::new()),
         None => (StatusCode::SERVICE_UNAVAILABLE, Bytes::new()),
     };
     let mut response = Response::new(Full::new(body));
@@ -108,14 +121,11 @@ async fn serve<B: BodyExt<Data = Bytes>>(
 }
 
 impl Objects {
-    /// Returns the response's body, or `None` if the object or the route does not exist.
-    fn call(&self, method: &Method, uri: &Uri, body: Bytes) -> Option<Bytes> {
+    /// Returns the response's body, or the status of its failure.
+    fn call(&self, method: &Method, uri: &Uri, body: Bytes) -> Result<Bytes, StatusCode> {
         if uri.path() == "/token" {
-            return Some(
-                json!({ "access_token": "drill", "expires_in": 3_600 })
-                    .to_string()
-                    .into(),
-            );
+            let token = json!({ "access_token": "drill", "expires_in": 3_600 });
+            return Ok(token.to_string().into());
         }
         let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let parameter = |name: &str| {
@@ -126,20 +136,30 @@ impl Objects {
         };
         let key = uri.path().split_once("/o/").map(|(_, key)| decode(key));
         let mut objects = self.0.lock();
-        match (method, key) {
+        let found = match (method, key) {
             (&Method::POST, None) => {
-                objects.insert(parameter("name")?, body);
+                let name = parameter("name").ok_or(StatusCode::BAD_REQUEST)?;
+                if parameter("ifGenerationMatch").is_some() && objects.contains_key(&name) {
+                    return Err(StatusCode::PRECONDITION_FAILED);
+                }
+                objects.insert(name, body);
                 Some(Bytes::new())
             }
             (&Method::GET, Some(key)) => objects.get(&key).cloned(),
             (&Method::DELETE, Some(key)) => objects.remove(&key).map(|_| Bytes::new()),
             (&Method::GET, None) => {
-                let prefix = parameter("prefix")?;
-                let keys = objects.keys().filter(|key| key.starts_with(&prefix));
-                let items = Vec::from_iter(keys.map(|key| json!({ "name": key })));
-                Some(json!({ "items": items }).to_string().into())
+                let prefix = parameter("prefix").ok_or(StatusCode::BAD_REQUEST)?;
+                let first = parameter("startOffset").unwrap_or_default();
+                let keys = objects.range(first..).map(|(key, _)| key);
+                let mut keys = keys.filter(|key| key.starts_with(&prefix));
+                let page = keys.by_ref().take(PAGE_KEYS);
+                let items = Vec::from_iter(page.map(|key| json!({ "name": key })));
+                let token = keys.next().map(|_| "more");
+                let page = json!({ "items": items, "nextPageToken": token });
+                Some(page.to_string().into())
             }
             _ => None,
-        }
+        };
+        found.ok_or(StatusCode::NOT_FOUND)
     }
 }

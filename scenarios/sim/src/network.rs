@@ -107,6 +107,8 @@ pub(crate) struct Host {
     life: CancellationToken,
     /// While it is stopped, nothing leaves it or arrives.
     is_paused: watch::Sender<bool>,
+    /// The only ports that it can connect to, if it is confined.
+    reachable: Mutex<Option<Vec<u16>>>,
 }
 
 /// A way from one cluster to another that can be cut, by an address of its own.
@@ -151,6 +153,7 @@ impl Hub {
             name: name.to_owned(),
             life: CancellationToken::new(),
             is_paused: watch::Sender::new(false),
+            reachable: Mutex::default(),
         })
     }
 
@@ -195,6 +198,10 @@ impl Host {
     /// The network as this process sees it.
     pub(crate) fn network(self: &Arc<Self>) -> SharedNetwork {
         Arc::new(HostNetwork(self.clone()))
+    }
+
+    pub(crate) fn confine(&self, ports: Option<Vec<u16>>) {
+        *self.reachable.lock() = ports;
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -329,6 +336,9 @@ impl Network for HostNetwork {
         Box::pin(async move {
             let port = to.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
             let mut port: u16 = port.ok_or(io::ErrorKind::InvalidInput)?;
+            if (self.0.reachable.lock().as_ref()).is_some_and(|ports| !ports.contains(&port)) {
+                return Err(io::ErrorKind::HostUnreachable.into());
+            }
             let hub = &self.0.hub;
             let wire = hub.links.lock().get(&port).cloned();
             if let Some(wire) = &wire {

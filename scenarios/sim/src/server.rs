@@ -28,6 +28,7 @@ pub struct Server {
     disk: Disk,
     clock: Arc<HostClock>,
     running: Option<Running>,
+    reachable: Option<Vec<u16>>,
 }
 
 struct Running {
@@ -50,6 +51,7 @@ impl Simulation {
             disk: disk.clone(),
             clock: Arc::new(HostClock::new(self.0.begun)),
             running: None,
+            reachable: None,
         }
     }
 
@@ -75,6 +77,11 @@ impl Simulation {
 }
 
 impl Server {
+    /// From its next start on, it can connect only to these ports.
+    pub fn confine(&mut self, ports: Vec<u16>) {
+        self.reachable = Some(ports);
+    }
+
     /// Starts it; returns before it serves.
     pub fn start(&mut self) -> anyhow::Result<()> {
         // What is left of one that ended by itself.
@@ -95,6 +102,7 @@ impl Server {
             }
         };
         let host = self.simulation.0.hub.host(&self.plan.name);
+        host.confine(self.reachable.clone());
         let env = self.simulation.env_of(&host, self.clock.clone());
         let store = NodeStore::Given(self.disk.store_of(&host));
         let state = Arc::new(Mutex::new(State::Starting));

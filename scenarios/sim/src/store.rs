@@ -116,6 +116,11 @@ impl Disk {
         *self.0.backup.lock() = Some(self.copy());
     }
 
+    /// Replaces its content with what another disk has now. No process may be using this one.
+    pub fn copy_from(&self, original: &Self) {
+        *self.0.store.lock() = original.copy();
+    }
+
     /// Puts what was kept last in the place of what is on it, if anything was. No process may be using it.
     pub fn restore(&self) -> bool {
         let kept = self.0.backup.lock().as_ref().map(MemoryStore::copy);

@@ -17,11 +17,11 @@ use tokio::time::{Instant, sleep};
 use super::{Course, inspect::loses_data};
 use crate::{
     check::{self, Case, Restore, RestoreTime, RunKey},
-    definition::{Action, Drill, Loss},
+    definition::{Action, Drill, Loss, Step},
     oracle::Op,
     reading,
     workload::{QUEUE, Side},
-    world::{BACKUP_RETENTION, BACKUP_URI},
+    world::{BACKUP_RETENTION, BACKUP_URI, backup},
 };
 
 /// How long a backup may take to reach the present, and a restore to finish.
@@ -65,6 +65,9 @@ impl Course<'_> {
         let clock = self.timeline.clock();
         let at = |run_ms: u64| Timestamp::from_millis((clock.begun_unix_ms() + run_ms) as i64);
         let end = RestoreTime::End(at(clock.now_ms() + case.clocks_differ_ms));
+        if may_need_successor(self.drill) && backup::until_current(&self.sides).await.is_err() {
+            backup::declare_successor(&self.sides).await?;
+        }
         let mut restores = vec![restore(side, case, "final", BACKUP_URI, Some(end)).await?];
         let snapshots = &self.backup_snapshots;
         let Some(last) = snapshots.last().filter(|_| keeps_writes(self.drill)) else {
@@ -72,6 +75,12 @@ impl Course<'_> {
         };
         let latest = restore(side, case, "last-step", last, None).await?;
         let span = latest.time.get().since(at(self.faults.load_from_ms));
+        // The times before the latest one may be among those that were lost.
+        let loses_objects = |step: &Step| matches!(step.action, Action::LoseBackupObjects { .. });
+        if self.drill.steps.iter().any(loses_objects) {
+            restores.push(latest);
+            return Ok(restores);
+        }
         let back = span.min(BACKUP_RETENTION / 2).mul_f64(self.chance.part());
         let earlier = latest.time.get().minus(back);
         let earlier = if has_one_past(self.drill) {
@@ -82,6 +91,17 @@ impl Course<'_> {
             RestoreTime::AmongFailovers(earlier)
         };
         restores.push(restore(side, case, "earlier", last, Some(earlier)).await?);
+        let has_gap = |it: &&Restore| it.incomplete.contains(&RunKey::default());
+        if let Some(restore) = restores
+            .iter()
+            .find(has_gap)
+            .filter(|_| !may_need_successor(self.drill))
+        {
+            anyhow::bail!(
+                "the time of {} is in a gap, although no move lost a write",
+                restore.name
+            );
+        }
         Ok(restores)
     }
 }
@@ -91,6 +111,13 @@ fn requested_deletions(case: &Case) -> BTreeSet<RunKey> {
     deletions
         .map(|call| (call.workflow_id.clone(), call.run_id.clone()))
         .collect()
+}
+
+/// Whether a database goes back in time, or two may be active without the witness's consent.
+fn may_need_successor(drill: &Drill) -> bool {
+    let is_forced = |action: &Action| matches!(action, Action::Failover { .. });
+    let mut actions = drill.steps.iter().map(|step| &step.action);
+    actions.any(|action| is_forced(action) || loses_data(action).is_some())
 }
 
 /// Whether the active cluster always had every acknowledged write.
@@ -114,6 +141,7 @@ fn has_one_past(drill: &Drill) -> bool {
                 | Action::Delay { .. }
                 | Action::Heal {}
                 | Action::ExpectActive { .. }
+                | Action::RunCopy { .. }
         )
     };
     !drill.world.witness && drill.steps.iter().all(|step| keeps_events(&step.action))

@@ -93,6 +93,13 @@ impl Process {
         }
     }
 
+    /// Lets a simulated process connect only to these ports.
+    pub(super) fn confine(&mut self, ports: Vec<u16>) {
+        if let Body::Simulated(server) = &mut self.body {
+            server.confine(ports);
+        }
+    }
+
     pub(super) fn start(&mut self) -> anyhow::Result<()> {
         self.is_paused = false;
         match &mut self.body {

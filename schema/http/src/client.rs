@@ -5,7 +5,10 @@ use std::{
     io,
     path::PathBuf,
     pin::pin,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -15,6 +18,7 @@ use bytes::Bytes;
 use cluster_runtime::network::{SharedNetwork, Socket};
 use http::{HeaderValue, Request, Response, Version, header};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Body;
 use hyper_util::{
     client::legacy,
     rt::{TokioExecutor, TokioTimer},
@@ -43,6 +47,16 @@ const IDLE_CONNECTIONS_MAX: usize = 128;
 
 /// If a store takes this long to respond, later calls use new connections.
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
+
+/// The slowest link on which a [`Transfer`] succeeds, in bytes per second.
+const TRANSFER_RATE_MIN: u64 = 32 << 10;
+
+/// Among the extensions of a request to a store: the deadline grows with the size of each body.
+#[derive(Clone, Copy, Debug)]
+pub struct Transfer {
+    /// A successful response with a larger body fails; see [`crate::is_too_large`].
+    pub response_bytes_max: usize,
+}
 
 type Pool = legacy::Client<Connector, Full<Bytes>>;
 
@@ -133,15 +147,21 @@ impl WebClient {
     /// A user and password in the URL are sent as Basic authorization, unless the request already
     /// has an `authorization` header.
     pub async fn call(&self, request: Request<Bytes>) -> Result<Response<Bytes>, WebError> {
-        let pool = self.0.pool.load_full();
+        let (pool, options) = (self.0.pool.load_full(), &self.0.options);
+        let transfer = request.extensions().get::<Transfer>().copied();
+        let transferred_bytes = AtomicU64::new(request.body().len() as u64);
         let exchange = async {
             let response = pool.request(self.prepare(request)?).await;
             let (head, body) = response.map_err(|error| root_cause(&error))?.into_parts();
-            let body = Limited::new(body, self.0.options.response_bytes_max);
+            let bytes_max = (transfer.filter(|_| head.status.is_success()))
+                .map_or(options.response_bytes_max, |it| it.response_bytes_max);
+            let expected_bytes = body.size_hint().lower().min(bytes_max as u64);
+            transferred_bytes.fetch_add(expected_bytes, Ordering::Relaxed);
+            let body = Limited::new(body, bytes_max);
             Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
         };
         let mut exchange = pin!(exchange);
-        let Some(limit) = self.0.options.timeout else {
+        let Some(limit) = options.timeout else {
             return exchange.await;
         };
         if let Ok(result) = timeout(limit.min(RECONNECT_AFTER), &mut exchange).await {
@@ -149,10 +169,15 @@ impl WebClient {
         }
         // A NAT or a proxy may have forgotten all connections, and each would then fail a call.
         // This call continues, because the store may only be slow.
-        let replacement = Arc::new(self.0.options.empty_pool());
+        let replacement = Arc::new(options.empty_pool());
         self.0.pool.compare_and_swap(&pool, replacement);
-        let result = timeout(limit.saturating_sub(RECONNECT_AFTER), exchange).await;
-        result.unwrap_or_else(|_| Err(format!("no response within {limit:?}").into()))
+        if let Ok(result) = timeout(limit.saturating_sub(RECONNECT_AFTER), &mut exchange).await {
+            return result;
+        }
+        let bytes = transfer.map_or(0, |_| transferred_bytes.load(Ordering::Relaxed));
+        let extension = Duration::from_secs(bytes / TRANSFER_RATE_MIN);
+        let result = timeout(extension, exchange).await;
+        result.unwrap_or_else(|_| Err(format!("no response within {:?}", limit + extension).into()))
     }
 
     fn prepare(&self, request: Request<Bytes>) -> Result<Request<Full<Bytes>>, WebError> {

@@ -12,7 +12,7 @@ mod tls;
 mod url;
 
 pub use aws::{AwsCredential, AwsSigner, AwsVariables};
-pub use client::{RESPONSE_BYTES_MAX, WebClient};
+pub use client::{RESPONSE_BYTES_MAX, Transfer, WebClient};
 pub use error::{FailureKind, WebError, is_too_large};
 pub use proxy::Proxies;
 pub use tls::{Tls, TlsOptions};

@@ -19,12 +19,12 @@ use crate::{
 
 #[derive(Clone)]
 pub(crate) struct Bucket {
-    store: Arc<dyn ObjectStore>,
-    name: String,
+    pub(crate) store: Arc<dyn ObjectStore>,
+    pub(crate) name: String,
     /// Temporal's prefix, if it differs from `prefix`.
-    literal_prefix: Option<String>,
+    pub(crate) literal_prefix: Option<String>,
     /// Empty, or ends with one slash.
-    prefix: String,
+    pub(crate) prefix: String,
     pub(crate) exact: Option<Exact>,
 }
 
@@ -87,9 +87,9 @@ impl Bucket {
         let key = |name: &str| Some(self.key(name));
         let mut listing = self.list_as(key, prefix, after).await?;
         let literal = self.list_as(|name| self.literal_key(name), prefix, after);
-        listing = merge(listing, if_accepted(literal.await)?.unwrap_or_default());
+        listing = listing.merge(if_accepted(literal.await)?.unwrap_or_default());
         let exact = self.list_as(|name| self.exact_key(name), prefix, after);
-        Ok(merge(listing, if_usable(exact.await)?.unwrap_or_default()))
+        Ok(listing.merge(if_usable(exact.await)?.unwrap_or_default()))
     }
 
     /// Lists the names whose keys have this form. The listing is empty if `prefix` has no such key.
@@ -140,24 +140,5 @@ fn if_usable<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(ArchiveError::Unavailable(_) | ArchiveError::Forbidden(_)) => Ok(None),
         result => if_accepted(result),
-    }
-}
-
-/// The result ends where the first truncated listing ends, because later names may be missing.
-fn merge(listing: Listing, other: Listing) -> Listing {
-    if other.names.is_empty() {
-        return listing;
-    }
-    let listings = [listing, other];
-    let truncated = listings.iter().filter(|listing| listing.is_truncated);
-    let end = truncated.filter_map(|listing| listing.names.last()).min();
-    let end = end.cloned();
-    let mut names = Vec::from_iter(listings.into_iter().flat_map(|listing| listing.names));
-    names.retain(|name| end.as_ref().is_none_or(|end| name <= end));
-    names.sort();
-    names.dedup();
-    Listing {
-        names,
-        is_truncated: end.is_some(),
     }
 }

@@ -109,7 +109,26 @@ impl Directory {
     }
 
     /// Makes the file durable under `name`.
-    pub(crate) async fn publish(&self, PartialFile(file): PartialFile, name: &str) -> Result<()> {
+    pub(crate) async fn publish(&self, file: PartialFile, name: &str) -> Result<()> {
+        let rename = |file: NamedTempFile, path: &Path| Ok(file.persist(path).map(drop)?);
+        self.publish_with(file, name, rename).await
+    }
+
+    /// Like [`Self::publish`], unless a file has that name. Returns whether none had.
+    pub(crate) async fn publish_new(&self, file: PartialFile, name: &str) -> Result<bool> {
+        let rename = |file: NamedTempFile, path: &Path| match file.persist_noclobber(path) {
+            Err(failure) if failure.error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            renamed => Ok(renamed.map(|_| true)?),
+        };
+        self.publish_with(file, name, rename).await
+    }
+
+    async fn publish_with<T: Send + 'static>(
+        &self,
+        PartialFile(file): PartialFile,
+        name: &str,
+        rename: fn(NamedTempFile, &Path) -> io::Result<T>,
+    ) -> Result<T> {
         let modes = self.modes;
         self.blocking(name, move |path| {
             let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
@@ -117,8 +136,8 @@ impl Directory {
             file.as_file()
                 .set_permissions(Permissions::from_mode(modes.file))?;
             file.as_file().sync_all()?;
-            file.persist(path)?;
-            File::open(parent)?.sync_all()
+            let result = rename(file, path)?;
+            File::open(parent)?.sync_all().map(|()| result)
         })
         .await
     }

@@ -6,16 +6,18 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::{Method, Request, Response, header};
+use http::{Method, Request, Response, StatusCode, header};
 use object_store::{
     RetryConfig,
     gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder},
 };
-use schema_http::WebClient;
+use schema_http::{Transfer, WebClient};
 use serde_json::Value;
 
 use self::federation::Federation;
-use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
+use super::object_store::{
+    LISTING_MAX, Listing, OBJECT_BYTES_MAX, ObjectStore, SMALL_RESPONSE, call_failed, escape,
+};
 use crate::error::{ArchiveError, Result};
 
 /// A client of one endpoint.
@@ -48,6 +50,16 @@ impl Gcs {
     }
 
     async fn send(&self, method: Method, path: String, body: Bytes) -> Result<Response<Bytes>> {
+        self.transfer(method, path, body, SMALL_RESPONSE).await
+    }
+
+    async fn transfer(
+        &self,
+        method: Method,
+        path: String,
+        body: Bytes,
+        transfer: Transfer,
+    ) -> Result<Response<Bytes>> {
         let credential = self
             .credentials
             .get_credential()
@@ -61,22 +73,18 @@ impl Gcs {
                 format!("Bearer {}", credential.bearer),
             )
             .header(header::CONTENT_TYPE, "application/octet-stream")
+            .extension(transfer)
             .body(body)
             .map_err(|error| ArchiveError::Invalid(format!("gstorage.endpoint: {error}")))?;
         let response = self.client.call(request).await;
-        response.map_err(|error| {
-            ArchiveError::Unavailable(format!("GCS at {}: {error}", self.endpoint))
-        })
+        response.map_err(|error| call_failed(&format!("GCS at {}", self.endpoint), &path, &error))
     }
 }
 
 #[async_trait]
 impl ObjectStore for Gcs {
     async fn put(&self, bucket: &str, key: &str, data: Bytes) -> Result<()> {
-        let path = format!(
-            "upload/storage/v1/b/{bucket}/o?uploadType=media&name={}",
-            escape(key)
-        );
+        let path = upload_path(bucket, key);
         let response = self.send(Method::POST, path, data.clone()).await?;
         // Probes and visibility records are written repeatedly.
         if is_retained(&response) && self.get(bucket, key).await? == Some(data) {
@@ -85,9 +93,29 @@ impl ObjectStore for Gcs {
         body(response).map(drop)
     }
 
+    async fn create(&self, bucket: &str, key: &str, data: Bytes) -> Result<bool> {
+        let path = format!("{}&ifGenerationMatch=0", upload_path(bucket, key));
+        let response = self.send(Method::POST, path, data).await?;
+        if response.status() == StatusCode::PRECONDITION_FAILED || is_retained(&response) {
+            return Ok(false);
+        }
+        body(response).map(|_| true)
+    }
+
     async fn get(&self, bucket: &str, key: &str) -> Result<Option<Bytes>> {
+        self.get_at_most(bucket, key, OBJECT_BYTES_MAX).await
+    }
+
+    async fn get_at_most(
+        &self,
+        bucket: &str,
+        key: &str,
+        response_bytes_max: usize,
+    ) -> Result<Option<Bytes>> {
         let path = format!("download/storage/v1/b/{bucket}/o/{}?alt=media", escape(key));
-        body_if_found(self.send(Method::GET, path, Bytes::new()).await?)
+        let transfer = Transfer { response_bytes_max };
+        let response = self.transfer(Method::GET, path, Bytes::new(), transfer);
+        body_if_found(response.await?)
     }
 
     async fn delete(&self, bucket: &str, key: &str) -> Result<()> {
@@ -134,6 +162,11 @@ impl ObjectStore for Gcs {
             }
         }
     }
+}
+
+fn upload_path(bucket: &str, key: &str) -> String {
+    let name = escape(key);
+    format!("upload/storage/v1/b/{bucket}/o?uploadType=media&name={name}")
 }
 
 /// The library offers its credential providers only as a part of a storage client.

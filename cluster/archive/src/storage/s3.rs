@@ -5,12 +5,14 @@
 use async_trait::async_trait;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
-use http::{Method, Request, Response};
+use http::{Method, Request, Response, StatusCode, header, request::Builder};
 use md5::{Digest, Md5};
-use schema_http::{AwsSigner, AwsVariables, WebClient};
+use schema_http::{AwsSigner, AwsVariables, Transfer, WebClient};
 use serde::Deserialize;
 
-use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
+use super::object_store::{
+    LISTING_MAX, Listing, OBJECT_BYTES_MAX, ObjectStore, SMALL_RESPONSE, call_failed, escape,
+};
 use crate::error::{ArchiveError, Result};
 
 /// A client of one endpoint.
@@ -81,36 +83,58 @@ impl S3 {
         }
     }
 
-    async fn send(&self, method: Method, url: String, body: Bytes) -> Result<Response<Bytes>> {
-        let mut request = Request::builder().method(&method).uri(url);
-        if method == Method::PUT {
+    async fn send(&self, mut request: Builder, body: Bytes) -> Result<Response<Bytes>> {
+        if request.method_ref() == Some(&Method::PUT) {
             // Object Lock requires a checksum. Every compatible server supports this one.
             request = request.header("content-md5", BASE64_STANDARD.encode(Md5::digest(&body)));
         }
         let request = request.body(body);
         let request =
             request.map_err(|error| ArchiveError::Invalid(format!("s3store.endpoint: {error}")))?;
+        let path = request.uri().path().to_owned();
         let response = async {
             self.client
                 .call(self.signer.sign("s3", request).await?)
                 .await
         };
-        response
-            .await
-            .map_err(|error| ArchiveError::Unavailable(format!("S3 at {}: {error}", self.host)))
+        let failed = |error| call_failed(&format!("S3 at {}", self.host), &path, &error);
+        response.await.map_err(failed)
     }
 }
 
 #[async_trait]
 impl ObjectStore for S3 {
     async fn put(&self, bucket: &str, key: &str, data: Bytes) -> Result<()> {
-        body(self.send(Method::PUT, self.url(bucket, key), data).await?).map(drop)
+        let request = Request::put(self.url(bucket, key)).extension(SMALL_RESPONSE);
+        body(self.send(request, data).await?).map(drop)
+    }
+
+    async fn create(&self, bucket: &str, key: &str, data: Bytes) -> Result<bool> {
+        let request = Request::put(self.url(bucket, key)).extension(SMALL_RESPONSE);
+        let request = request.header(header::IF_NONE_MATCH, "*");
+        let response = self.send(request, data).await?;
+        match response.status() {
+            StatusCode::PRECONDITION_FAILED => Ok(false),
+            StatusCode::NOT_IMPLEMENTED => Err(ArchiveError::invalid(
+                "the server does not support conditional writes",
+            )),
+            _ => body(response).map(|_| true),
+        }
     }
 
     async fn get(&self, bucket: &str, key: &str) -> Result<Option<Bytes>> {
-        let response = self
-            .send(Method::GET, self.url(bucket, key), Bytes::new())
-            .await?;
+        self.get_at_most(bucket, key, OBJECT_BYTES_MAX).await
+    }
+
+    async fn get_at_most(
+        &self,
+        bucket: &str,
+        key: &str,
+        response_bytes_max: usize,
+    ) -> Result<Option<Bytes>> {
+        let request = Request::get(self.url(bucket, key));
+        let request = request.extension(Transfer { response_bytes_max });
+        let response = self.send(request, Bytes::new()).await?;
         if response.status().is_success() {
             return Ok(Some(response.into_body()));
         }
@@ -121,12 +145,16 @@ impl ObjectStore for S3 {
         }
     }
 
+    async fn keeps_versions(&self, bucket: &str, key: &str) -> Result<Option<bool>> {
+        let request = Request::get(self.url(bucket, key));
+        let response = self.send(request, Bytes::new()).await?;
+        let has_version = response.headers().contains_key("x-amz-version-id");
+        body(response).map(|_| Some(has_version))
+    }
+
     async fn delete(&self, bucket: &str, key: &str) -> Result<()> {
-        body(
-            self.send(Method::DELETE, self.url(bucket, key), Bytes::new())
-                .await?,
-        )
-        .map(drop)
+        let request = Request::delete(self.url(bucket, key));
+        body(self.send(request, Bytes::new()).await?).map(drop)
     }
 
     async fn list(&self, bucket: &str, prefix: &str, after: Option<&str>) -> Result<Listing> {
@@ -136,7 +164,7 @@ impl ObjectStore for S3 {
         first.extend(after.map(|key| format!("&start-after={}", escape(key))));
         let mut url = first.clone();
         loop {
-            let xml = body(self.send(Method::GET, url.clone(), Bytes::new()).await?)?;
+            let xml = body(self.send(Request::get(&url), Bytes::new()).await?)?;
             let page: Page = quick_xml::de::from_reader(&*xml).map_err(malformed_listing)?;
             // S3 returns empty pages while it skips the deleted objects of a versioned bucket.
             if !page.is_truncated || !page.contents.is_empty() {
@@ -180,7 +208,9 @@ fn body(response: Response<Bytes>) -> Result<Bytes> {
     };
     Err(match code.as_str() {
         // These transient failures have status 400 and 409.
-        "RequestTimeout" | "OperationAborted" => ArchiveError::Busy(cause),
+        "RequestTimeout" | "OperationAborted" | "ConditionalRequestConflict" => {
+            ArchiveError::Busy(cause)
+        }
         "XMinioInvalidObjectName" | "XMinioInvalidResourceName" => ArchiveError::Invalid(cause),
         _ => ArchiveError::of_status(status, cause),
     })

@@ -7,7 +7,7 @@ use proto_failover::meridian::backup::v1::{PreviewRestoreRequest, RestorePreview
 use serde::Serialize;
 
 use super::{CALL_TIMEOUT, IncompleteRun, MESSAGE_TIMEOUT, ProgressLines, caveat_lines};
-use crate::{Format, UNKNOWN, connect::Server, output};
+use crate::{Format, UNKNOWN, backup_gap::Gap, connect::Server, output};
 
 /// The gaps that the text form names.
 const GAPS_SHOWN: usize = 5;
@@ -32,12 +32,6 @@ struct Preview {
     incomplete_runs: i64,
     incomplete: Vec<IncompleteRun>,
     warnings: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct Gap {
-    after_time: String,
-    before_time: String,
 }
 
 pub(super) async fn run(
@@ -133,23 +127,19 @@ fn gap_lines(gaps: &[Gap]) -> Vec<String> {
     if !earlier.is_empty() {
         lines.push("  --output json lists the earlier ones".to_owned());
     }
-    let line = |gap: &Gap| format!("  after {} and before {}", gap.after_time, gap.before_time);
+    let line = |gap: &Gap| format!("  {}", gap.text());
     lines.extend(shown.iter().map(line));
     lines
 }
 
 impl From<RestorePreview> for Preview {
     fn from(wire: RestorePreview) -> Self {
-        let gaps = wire.gaps.iter().map(|gap| Gap {
-            after_time: output::moment(gap.after_time.as_ref()).unwrap_or_default(),
-            before_time: output::moment(gap.before_time.as_ref()).unwrap_or_default(),
-        });
         Self {
             source_namespace: wire.source_namespace,
             time: output::moment(wire.time.as_ref()).unwrap_or_default(),
             earliest_time: output::moment(wire.earliest_time.as_ref()),
             latest_time: output::moment(wire.latest_time.as_ref()),
-            gaps: gaps.collect(),
+            gaps: wire.gaps.iter().map(Gap::from).collect(),
             open_runs: wire.open_runs,
             closed_runs: wire.closed_runs,
             schedules: wire.schedules,

@@ -3,7 +3,10 @@
 use proto_failover::meridian::backup::v1::{BackupStatus, CopyStatus};
 use serde::Serialize;
 
-use crate::output;
+use crate::{backup_gap::Gap, output};
+
+/// The newest ones of each backup.
+const GAPS_SHOWN: usize = 2;
 
 #[derive(Serialize)]
 pub(super) struct Backup {
@@ -15,6 +18,11 @@ pub(super) struct Backup {
     lag_ms: Option<u64>,
     pub is_current: bool,
     error: Option<String>,
+    /// The newest ones, oldest first.
+    gaps: Vec<Gap>,
+    needs_successor: bool,
+    is_encrypted: bool,
+    warnings: Vec<String>,
 }
 
 /// A restore that has not been resumed, or a rehearsal.
@@ -30,7 +38,18 @@ pub(super) struct NamespaceCopy {
 }
 
 impl Backup {
-    pub fn line(&self) -> String {
+    pub fn lines(&self) -> Vec<String> {
+        let (earlier, shown) = (self.gaps).split_at(self.gaps.len().saturating_sub(GAPS_SHOWN));
+        let mut lines = vec![self.headline()];
+        lines.extend(shown.iter().map(|gap| format!("    gap {}", gap.text())));
+        if !earlier.is_empty() {
+            lines.push("    `meridian namespace backup info` lists the earlier gaps".to_owned());
+        }
+        lines.extend(self.warnings.iter().map(|text| format!("    {text}")));
+        lines
+    }
+
+    fn headline(&self) -> String {
         let (namespace, uri) = (&self.namespace, &self.uri);
         match (&self.earliest_time, &self.latest_time) {
             (Some(earliest), Some(latest)) => format!(
@@ -66,6 +85,10 @@ impl From<BackupStatus> for Backup {
             latest_time: output::moment(status.latest_time.as_ref()),
             lag_ms: lag.map(|lag| lag.as_millis() as u64),
             is_current: status.is_current,
+            gaps: status.gaps.iter().map(Gap::from).collect(),
+            needs_successor: status.needs_successor,
+            is_encrypted: status.is_encrypted,
+            warnings: status.warnings,
             error: Some(status.error).filter(|error| !error.is_empty()),
         }
     }

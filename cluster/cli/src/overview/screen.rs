@@ -197,7 +197,10 @@ fn hosts(cluster: &Cluster) -> String {
 fn backups(report: &Report) -> Vec<String> {
     let mut backups = Vec::from_iter(&report.backups);
     backups.sort_by_key(|backup| backup.is_current);
-    let shown = backups.iter().take(NAMES_SHOWN).map(|backup| backup.line());
+    let shown = backups
+        .iter()
+        .take(NAMES_SHOWN)
+        .flat_map(|backup| backup.lines());
     let more = backups.len().saturating_sub(NAMES_SHOWN);
     titled("Backups", shown.chain(omitted(more)))
 }

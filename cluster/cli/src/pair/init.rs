@@ -70,6 +70,9 @@ pub struct InitArgs {
     /// Region of the S3 bucket in --backup-storage.
     #[arg(long, value_name = "REGION", requires = "backup_storage")]
     pub backup_region: Option<String>,
+    /// Encrypt backups with the keys in this file, which you put on every host of both sites.
+    #[arg(long, value_name = "PATH", requires = "backup_storage")]
+    pub backup_key_file: Option<String>,
     /// Write values and secrets for the Helm chart instead of configuration files.
     #[arg(long)]
     pub helm: bool,
@@ -156,6 +159,7 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         backups: args.backup_storage.clone().map(|storage| Backups {
             storage,
             region: args.backup_region.clone(),
+            key_file: args.backup_key_file.clone(),
         }),
         temporal: None,
     };

@@ -189,6 +189,9 @@ pub(super) fn settings(description: &Description) -> Vec<String> {
         lines.push("frontend.keepAliveTimeout: [{ value: 5s }]".to_owned());
         lines.push(witness);
     }
+    if let Some(file) = (description.backups.as_ref()).and_then(|it| it.key_file.as_ref()) {
+        lines.push(format!("system.backupKeyFile: [{{ value: \"{file}\" }}]"));
+    }
     lines
 }
 

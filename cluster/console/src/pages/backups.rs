@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use proto_failover::meridian::{
-    backup::v1::{BackupStatus, CopyStatus},
+    backup::v1::{BackupStatus, CopyStatus, Gap, GapCause},
     failover::v1::GetStatusResponse,
 };
 
@@ -10,6 +10,9 @@ use crate::{
     format,
     widgets::{self, Tone},
 };
+
+/// The newest ones of each backup.
+const GAPS_SHOWN: usize = 3;
 
 /// A card without rows is left out.
 pub(super) fn cards(status: &GetStatusResponse) -> Markup {
@@ -32,7 +35,12 @@ pub(super) fn cards(status: &GetStatusResponse) -> Markup {
 }
 
 fn backup_cells(backup: &BackupStatus) -> [Markup; 5] {
-    let state = if backup.is_current {
+    let has_loss = (backup.gaps.iter()).any(|gap| gap.cause() == GapCause::LostObjects);
+    let state = if backup.needs_successor {
+        widgets::badge(Tone::Bad, "Another database writes it")
+    } else if has_loss {
+        widgets::badge(Tone::Bad, "Objects are lost")
+    } else if backup.is_current {
         widgets::badge(Tone::Good, "Current")
     } else if backup.latest_time.is_some() {
         widgets::badge(Tone::Warn, "Behind")
@@ -41,11 +49,26 @@ fn backup_cells(backup: &BackupStatus) -> [Markup; 5] {
     };
     [
         html! { (backup.namespace) },
-        html! { (state) (widgets::folded(&backup.error)) },
+        html! { (state) (widgets::folded(&backup.error)) @for warning in &backup.warnings { small { (warning) } } },
         widgets::time(backup.latest_time.as_ref()),
-        widgets::time(backup.earliest_time.as_ref()),
-        html! { (backup.uri) small { "Retention " (format::wire_span(backup.retention.as_ref())) } },
+        html! { (widgets::time(backup.earliest_time.as_ref())) @for gap in backup.gaps.iter().rev().take(GAPS_SHOWN) { (gap_line(gap)) } },
+        html! { (backup.uri) small { "Retention " (format::wire_span(backup.retention.as_ref())) @if backup.is_encrypted { ", encrypted" } } },
     ]
+}
+
+fn gap_line(gap: &Gap) -> Markup {
+    let label = match gap.cause() {
+        GapCause::LostObjects => "Lost",
+        GapCause::OtherWriter => "Another database",
+        GapCause::NewChain | GapCause::Unspecified => "Gap",
+    };
+    html! {
+        small {
+            (label) ": "
+            @if gap.after_time.is_some() { "from " (widgets::time(gap.after_time.as_ref())) " " }
+            "until " (widgets::time(gap.before_time.as_ref()))
+        }
+    }
 }
 
 fn copy_cells(copy: &CopyStatus) -> [Markup; 4] {

@@ -283,11 +283,12 @@ impl ChangeLog {
         has_remotes || !self.readers.is_empty()
     }
 
-    /// Whether the namespace's backup has yet to store a change that this owner made to the run.
+    /// Whether the namespace's backup has yet to store a change that this owner made to the run, or
+    /// any change of an earlier owner.
     pub fn awaits_backup(&self, key: &RunKey) -> bool {
         let reader = self.readers.get(&backup_reader(&key.namespace_id));
         let changed = self.entries.newest_position(key);
-        reader.is_some_and(|reader| Some(reader.stored) < changed)
+        reader.is_some_and(|reader| Some(reader.stored) < changed || reader.stored + 1 < self.first)
     }
 
     /// Whether the log is stored, but `stored` does not have this owner's id yet.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use proto_ids::NamespaceId;
 use proto_replication::meridian::replication::v1::{
     ChangeLogPosition, PollShardChangesRequest, ShardChanges,
 };
@@ -18,18 +19,19 @@ pub(super) fn is_set(position: &ChangeLogPosition) -> bool {
     position.log_id != 0
 }
 
-/// Returns the changes by the index of their shard. `positions` must be stored, because the shards
-/// trim their logs up to them.
+/// Returns the changes after `positions`, by the index of their shard. The shards trim their logs
+/// up to `stored`, so the database must have those positions.
 pub(super) async fn poll(
     deps: &BackupDeps,
-    namespace_id: &str,
+    namespace_id: &NamespaceId,
     positions: &[ChangeLogPosition],
+    stored: &[ChangeLogPosition],
 ) -> BTreeMap<usize, ShardChanges> {
     let request = PollShardChangesRequest {
         for_backup: true,
-        namespace_ids: vec![namespace_id.to_owned()],
+        namespace_ids: vec![namespace_id.to_string()],
         positions: positions.to_vec(),
-        stored_positions: positions.to_vec(),
+        stored_positions: stored.to_vec(),
         limit: (ENTRIES_MAX / positions.len().max(1)).max(SHARD_ENTRIES_MIN) as u32,
         ..PollShardChangesRequest::default()
     };

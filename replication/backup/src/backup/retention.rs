@@ -1,121 +1,136 @@
-//! Decides when a chain gets a new base, and deletes the objects that no restore needs any more.
+//! Decides when a chain gets a new base, and what no restore needs any more. Pure.
 //!
-//! Nothing is deleted before a newer base can restore the whole retention. A backup that has stopped,
-//! such as that of a deleted namespace, therefore stays as it is.
+//! Nothing expires before an intact newer base can restore the whole retention. A backup that has
+//! stopped, such as that of a deleted namespace, therefore stays as it is.
 
 use std::time::Duration;
 
-use futures::future::try_join_all;
-use proto_failover::meridian::backup::v1::Manifest;
+use namespaces::SHORTER_RETENTION_AFTER;
+use proto_failover::meridian::backup::v1::{LogManifest, ShorterRetention};
 use proto_ids::Timestamp;
-
-use crate::{
-    error::Result,
-    storage::{Catalog, Objects},
+use proto_messages::time::{duration_from_proto, duration_to_proto};
+use replication_backup_log::{
+    chain::{Chain, has_loss, needed_segments, record_check},
     times,
 };
 
-/// A restore reads a base and the changes since, so this bounds its work.
-const BASE_EVERY_MAX: Duration = Duration::from_secs(86_400);
-/// The objects that a round deletes, so that it does not delay the next one.
-const DELETIONS_MAX: usize = 64;
+/// Records the retention that the namespace wants, and returns the one that is in force.
+pub(super) fn apply(
+    manifest: &mut LogManifest,
+    wanted: Duration,
+    is_immediate: bool,
+    now: Timestamp,
+) -> Duration {
+    let in_force = duration_from_proto(manifest.retention.as_ref());
+    let retention = Some(duration_to_proto(wanted));
+    let known = (manifest.shorter_retention.take()).filter(|it| it.retention == retention);
+    let from = known.map_or(now.plus(SHORTER_RETENTION_AFTER), |it| {
+        times::from_wire(it.from_time)
+    });
+    if in_force <= wanted || is_immediate || from <= now {
+        manifest.retention = retention;
+        return wanted;
+    }
+    manifest.shorter_retention = Some(ShorterRetention {
+        retention,
+        from_time: times::to_wire(from),
+    });
+    in_force
+}
 
-pub(super) fn needs_base(chain: &Manifest, retention: Duration, now: Timestamp) -> bool {
-    let period = (retention / 2).min(BASE_EVERY_MAX);
+pub(super) fn needs_base(chain: &Chain, interval: Duration, now: Timestamp) -> bool {
     chain.bases.last().is_none_or(|base| {
-        base.end_time.is_some() && period <= now.since(times::from_wire(base.end_time))
+        has_loss(chain, chain.bases.len() - 1)
+            || base.end_time.is_some() && interval <= now.since(times::from_wire(base.end_time))
     })
 }
 
-/// Drops the bases before the last one that can restore `cutoff`. Returns that base's first segment.
-pub(super) fn trim(chain: &mut Manifest, cutoff: Timestamp) -> Option<u64> {
+/// Drops whatever precedes the last intact base of `chain` that can restore `cutoff`. `manifest`
+/// has the earlier chains.
+pub(super) fn trim(manifest: &mut LogManifest, chain: &mut Chain, cutoff: Timestamp) {
     // If the backup is behind, a base may have ended without being restorable yet.
     let cutoff = cutoff.min(times::from_wire(chain.complete_time));
-    let mut bases = chain.bases.iter();
-    let kept =
-        bases.rposition(|b| b.end_time.is_some() && times::from_wire(b.end_time) <= cutoff)?;
-    chain.bases.drain(..kept);
-    let first = chain.bases.first()?.first_segment;
+    let kept = (0..chain.bases.len()).rfind(|index| {
+        let end = chain.bases[*index].end_time;
+        end.is_some() && times::from_wire(end) <= cutoff && !has_loss(chain, *index)
+    });
+    chain.bases.drain(..kept.unwrap_or(0));
+    let first = needed_segments(chain).start;
+    record_check(chain, 0..first, &[]);
+    if kept.is_none() {
+        return;
+    }
     chain.parts.retain(|part| first < part.end_segment);
     chain.settings.retain(|settings| first <= settings.segment);
-    Some(first)
-}
-
-/// The objects that are to be deleted, from the last to the first.
-#[derive(Default)]
-pub(super) struct Garbage {
-    segments: Vec<String>,
-    /// They go after all segments, because only a manifest leads to its chain's folder.
-    manifests: Vec<String>,
-}
-
-impl Garbage {
-    /// Lists the chain's segments before `first_segment`, and removes all earlier chains from the
-    /// catalog. The chain's stored manifest must have been trimmed to that segment.
-    ///
-    /// A partial chain leaves the earlier ones, which may have the only copy of its missing runs.
-    pub async fn collect(
-        &mut self,
-        objects: &Objects,
-        catalog: &mut Catalog,
-        chain: &Manifest,
-        first_segment: u64,
-    ) -> Result<()> {
-        let mut segments = objects.list_segments(&chain.chain_id).await?;
-        segments.retain(|segment| segment.number < first_segment);
-        let own = (catalog.chains.iter()).position(|c| c.chain_id == chain.chain_id);
-        let earlier = ..own.filter(|_| !chain.is_partial).unwrap_or(0);
-        for chain in &catalog.chains[earlier] {
-            segments.extend(objects.list_segments(&chain.chain_id).await?);
-        }
-        for chain in catalog.chains.drain(earlier) {
-            let names = catalog.manifests.remove(&chain.chain_id);
-            self.manifests.extend(names.unwrap_or_default());
-        }
-        let names = segments.iter().flat_map(|name| [name.keys(), name.runs()]);
-        self.segments.extend(names);
-        Ok(())
-    }
-
-    /// Deletes some of the objects. After an error, the next collection finds the rest again.
-    pub async fn delete_some(&mut self, objects: &Objects) -> Result<()> {
-        let names = if self.segments.is_empty() {
-            &mut self.manifests
-        } else {
-            &mut self.segments
-        };
-        let names = names.split_off(names.len().saturating_sub(DELETIONS_MAX));
-        let deleted = try_join_all(names.iter().map(|name| objects.store.delete(name))).await;
-        deleted.inspect_err(|_| *self = Self::default())?;
-        Ok(())
+    // The earlier chains may have the only copy of the runs that a partial one is missing.
+    if !chain.is_partial {
+        let expired = manifest.chains.drain(..).map(|chain| chain.chain_id);
+        manifest.expired_chain_ids.extend(expired);
+        manifest.successions.clear();
+        manifest.log_lost_time = None;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use proto_failover::meridian::backup::v1::Base;
+    use proto_failover::meridian::backup::v1::{Base, Part, SegmentSpan};
 
     use super::*;
 
-    #[test]
-    fn a_base_is_dropped_only_when_a_later_one_restores_the_whole_retention() {
+    fn first_kept(complete: i64, lost: Option<u64>, cutoff: i64) -> (u64, usize) {
         let at = Timestamp::from_millis;
         let base = |first_segment, end: Option<i64>| Base {
             first_segment,
             end_time: end.and_then(|end| times::to_wire(at(end))),
+            ..Base::default()
         };
-        let chain = |complete| Manifest {
+        let mut chain = Chain {
             bases: vec![base(0, Some(10)), base(4, Some(50)), base(9, None)],
+            parts: vec![Part {
+                end_segment: 10,
+                ..Part::default()
+            }],
             complete_time: times::to_wire(at(complete)),
-            ..Manifest::default()
+            lost: Vec::from_iter(lost.map(|first_segment| SegmentSpan {
+                first_segment,
+                end_segment: first_segment + 1,
+            })),
+            ..Chain::default()
         };
-        assert_eq!(trim(&mut chain(99), at(9)), None);
-        assert_eq!(trim(&mut chain(99), at(49)), Some(0));
-        assert_eq!(trim(&mut chain(99), at(500)), Some(4));
-        assert_eq!(
-            trim(&mut chain(49), at(500)),
-            Some(0),
-            "the second base is not restorable"
-        );
+        let mut manifest = LogManifest {
+            chains: vec![Chain::default()],
+            ..LogManifest::default()
+        };
+        trim(&mut manifest, &mut chain, at(cutoff));
+        (needed_segments(&chain).start, manifest.chains.len())
+    }
+
+    #[test]
+    fn a_base_is_dropped_only_when_an_intact_later_one_restores_the_whole_retention() {
+        assert_eq!(first_kept(99, None, 9), (0, 1));
+        assert_eq!(first_kept(99, None, 49), (0, 0));
+        assert_eq!(first_kept(99, None, 500), (4, 0));
+        assert_eq!(first_kept(49, None, 500), (0, 0), "it is not restorable");
+        assert_eq!(first_kept(99, Some(5), 500), (0, 0), "it is not intact");
+    }
+
+    #[test]
+    fn a_shorter_retention_waits_a_day_and_can_be_taken_back() {
+        let mut manifest = LogManifest::default();
+        let mut days_kept = |days: u64, is_immediate, hour: i64| {
+            let (wanted, now) = (Duration::from_secs(days * 86_400), hour * 3_600_000);
+            let kept = apply(
+                &mut manifest,
+                wanted,
+                is_immediate,
+                Timestamp::from_millis(now),
+            );
+            kept.as_secs() / 86_400
+        };
+        assert_eq!(days_kept(90, false, 0), 90);
+        assert_eq!([1, 24].map(|hour| days_kept(7, false, hour)), [90, 90]);
+        assert_eq!(days_kept(90, false, 24), 90);
+        assert_eq!([25, 49].map(|hour| days_kept(7, false, hour)), [90, 7]);
+        assert_eq!(days_kept(1, true, 50), 1);
     }
 }

@@ -12,9 +12,8 @@ use proto_messages::{
     time::duration_from_proto,
 };
 use proto_replication::meridian::replication::v1::RunRecord;
+use replication_backup_log::times;
 use replication_peer::wire::{self, Malformed};
-
-use crate::times;
 
 /// A record's events, before and after a time.
 #[derive(Debug, Default)]

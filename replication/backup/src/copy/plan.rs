@@ -2,25 +2,30 @@
 
 use std::time::Duration;
 
+use cluster_archive::canonical_uri;
 use namespaces::{CopySource, Namespace};
 use proto_failover::meridian::backup::v1::{
-    Base, CopyOptions, CopyProgress, CopyStep, Manifest, SegmentRange, SettingsReference, Source,
-    source::Kind,
+    Base, CopyOptions, CopyProgress, CopyStep, GapCause, SegmentRange, SettingsReference, Source,
+    Succession, source::Kind,
 };
 use proto_ids::Timestamp;
 use proto_replication::meridian::replication::v1::{CopiedSettings, IncompleteRun};
-
-use super::source::note_incomplete;
-use crate::{
-    deps::BackupDeps,
-    error::{Error, Result},
-    storage::{Catalog, Gap, Objects, Restorable, segment_name},
+use replication_backup_log::{
+    Catalog, Gap, Objects, READ_AHEAD, Restorable,
+    chain::{Chain, segment_name},
     times,
 };
 
-/// A restore also reads the changes of this long after its time. A slow commit, or a host whose
-/// clock is behind, can put an earlier event among them.
-const READ_AHEAD: Duration = Duration::from_secs(30);
+use super::source::note_incomplete;
+use crate::{
+    cursor,
+    deps::BackupDeps,
+    error::{Error, Result},
+    requests,
+};
+
+/// How long a restore waits for an idle backup to reach its time.
+const IDLE_BACKUP_WITHIN: Duration = Duration::from_secs(8);
 
 pub(crate) struct Plan {
     pub source: CopySource,
@@ -99,9 +104,9 @@ impl Plan {
         time: Option<Timestamp>,
         options: &CopyOptions,
     ) -> Result<Self> {
-        let objects = Objects::open(deps, uri)?;
-        let catalog = Catalog::read(&objects).await?;
-        let mut warnings = Vec::from_iter(catalog.damaged.values().cloned());
+        let objects = deps.objects(uri)?;
+        let (catalog, successions) = read_catalog(deps, &objects, uri, time).await?;
+        let mut warnings = catalog.damage.clone();
         if let (Some(cause), false) = (warnings.first(), options.skip_damaged) {
             return Err(Error::Damaged(format!(
                 "{cause}. It is a manifest, so every run of its period is affected. Put an intact \
@@ -109,8 +114,8 @@ impl Plan {
             )));
         }
         let restorable = catalog.restorable().ok_or_else(|| {
-            Error::Refused(if catalog.chains.is_empty() {
-                format!("there is no backup at {uri}")
+            Error::Refused(if catalog.chains().is_empty() {
+                format!("there is no backup at {uri}; `meridian namespace backup list` finds those below it")
             } else {
                 format!("the backup at {uri} does not have all runs yet")
             })
@@ -120,7 +125,7 @@ impl Plan {
             let advice = if time < restorable.earliest {
                 "That is before its first base, or older than its retention"
             } else {
-                "If the backup is still running, it reaches a time within about 30 s"
+                "If the backup is still running, it reaches a time within a minute"
             };
             Error::Refused(format!(
                 "the backup can restore the times from {} to {}, but not {}. {advice}",
@@ -145,9 +150,13 @@ impl Plan {
         if chain.is_partial {
             note_incomplete(&mut progress, vec![unknown_runs(chain)]);
         }
+        for succession in &successions {
+            note_other_writer(&mut progress, succession, chain, time);
+        }
         let gaps = catalog.gaps();
         if time < base_end {
-            let gap = gaps.iter().find(|gap| gap.before == base_end);
+            let mut between = gaps.iter().filter(|gap| gap.cause == GapCause::NewChain);
+            let gap = between.find(|gap| gap.before == base_end);
             let runs = runs_deleted_in_gap(gap.map(|gap| gap.after), base_end);
             note_incomplete(&mut progress, vec![runs]);
         }
@@ -155,7 +164,7 @@ impl Plan {
             source: CopySource {
                 namespace_id: chain.namespace_id.as_str().into(),
                 name: chain.namespace.as_str().into(),
-                backup_uri: Some(uri.to_owned()),
+                backup_uri: Some(canonical_uri(uri)),
             },
             time,
             settings,
@@ -169,6 +178,70 @@ impl Plan {
     }
 }
 
+/// Returns the backup, and the periods in which it has a database that is not, or no longer, the one
+/// in production.
+async fn read_catalog(
+    deps: &BackupDeps,
+    objects: &Objects,
+    uri: &str,
+    time: Option<Timestamp>,
+) -> Result<(Catalog, Vec<Succession>)> {
+    let (mut catalog, uri) = (Catalog::read(objects).await?, canonical_uri(uri));
+    let mut successions = catalog.manifest.successions.clone();
+    let original = (catalog.chains().last())
+        .and_then(|chain| deps.registry.by_id(&chain.namespace_id.as_str().into()))
+        .filter(|original| requests::uri_of(original).as_ref() == Some(&uri));
+    let Some(original) = original else {
+        return Ok((catalog, successions));
+    };
+    let latest = catalog.restorable().map(|range| range.latest);
+    if requests::status(deps, &original).await?.needs_successor {
+        let cursor = cursor::load(deps, &original.id, &uri).await?.value;
+        let period = cursor::other_writers_period(&catalog, &cursor, &original, Timestamp::MAX);
+        successions.extend(period);
+    } else if let Some(time) = time.filter(|time| latest < Some(*time) && *time <= deps.now())
+        && catalog.manifest.is_idle
+    {
+        // If this fails, the refusal names the times that the backup has.
+        let reached = requests::reach(deps, objects, &original, time, IDLE_BACKUP_WITHIN);
+        catalog = reached.await.unwrap_or(catalog);
+    }
+    Ok((catalog, successions))
+}
+
+/// A restore never takes one of two databases without saying so.
+fn note_other_writer(
+    progress: &mut CopyProgress,
+    succession: &Succession,
+    chain: &Chain,
+    time: Timestamp,
+) {
+    let after = times::from_wire(succession.after_time);
+    let before = times::from_wire(succession.before_time);
+    if time <= after || before <= times::from_wire(chain.start_time).max(time) {
+        return;
+    }
+    let cause = format!(
+        "from {} on, this part of the backup was written by another database of cluster {} than \
+         the one that {}",
+        times::text(after.max(times::from_wire(chain.start_time))),
+        succession.cluster,
+        match before {
+            Timestamp::MAX => "this cluster runs on",
+            _ => "an operator has since declared its successor",
+        }
+    );
+    if succession.is_concurrent {
+        let runs = IncompleteRun {
+            cause: format!("{cause}. Both were running, and only the writer's runs are restored"),
+            ..IncompleteRun::default()
+        };
+        note_incomplete(progress, vec![runs]);
+    } else {
+        progress.warnings.push(cause);
+    }
+}
+
 fn start_with(options: &CopyOptions) -> CopyProgress {
     CopyProgress {
         options: Some(*options),
@@ -178,7 +251,7 @@ fn start_with(options: &CopyOptions) -> CopyProgress {
 }
 
 /// Stands for the runs that are missing from a partial chain.
-fn unknown_runs(chain: &Manifest) -> IncompleteRun {
+fn unknown_runs(chain: &Chain) -> IncompleteRun {
     IncompleteRun {
         cause: format!(
             "cluster {} wrote this part of the backup, from {} on, while it may not have had all \
@@ -240,7 +313,7 @@ fn check_replica(deps: &BackupDeps, namespace: &Namespace, options: &CopyOptions
 /// Returns the settings that were last stored before `time`, or else the nearest intact ones.
 async fn read_settings(
     objects: &Objects,
-    chain: &Manifest,
+    chain: &Chain,
     base: &Base,
     time: Timestamp,
     warnings: &mut Vec<String>,

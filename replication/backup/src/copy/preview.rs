@@ -9,6 +9,7 @@ use proto_messages::{
     temporal::api::{enums::v1::EventType, history::v1::HistoryEvent},
 };
 use proto_replication::meridian::replication::v1::{RecordKind, RunRecord};
+use replication_backup_log::times;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -17,7 +18,7 @@ use super::{
     plan::Plan,
     source::{Reader, incomplete, note_incomplete},
 };
-use crate::{deps::BackupDeps, error::Result, times};
+use crate::{deps::BackupDeps, error::Result};
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
@@ -91,10 +92,7 @@ pub(crate) async fn preview(
         preview.earliest_time = times::to_wire(coverage.restorable.earliest);
         preview.latest_time = times::to_wire(coverage.restorable.latest);
         preview.later_work_end_time = times::to_wire(coverage.chain_end);
-        preview.gaps.extend(coverage.gaps.iter().map(|gap| Gap {
-            after_time: times::to_wire(gap.after),
-            before_time: times::to_wire(gap.before),
-        }));
+        preview.gaps.extend(coverage.gaps.iter().map(Gap::from));
     }
     runs.values().for_each(|run| run.add_to(&mut preview));
     Ok(preview)

@@ -7,6 +7,7 @@ use namespaces::Namespace;
 use proto_failover::meridian::backup::v1::{CopyProgress, ScanPosition};
 use proto_messages::time::duration_from_proto;
 use proto_replication::meridian::replication::v1::CopiedRunsRequest;
+use replication_backup_log::times;
 use tokio::time::Instant;
 
 use super::{pace::Pace, report};
@@ -14,7 +15,7 @@ use crate::{
     deps::BackupDeps,
     error::{Result, in_time},
     record::Record,
-    scan, times,
+    scan,
 };
 
 /// The shortest pause between two passes over the runs.

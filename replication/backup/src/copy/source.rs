@@ -7,6 +7,12 @@ use namespaces::CopySource;
 use proto_failover::meridian::backup::v1::{CopyProgress, ScanPosition, Segment, SegmentRange};
 use proto_ids::{NamespaceId, Timestamp};
 use proto_replication::meridian::replication::v1::{IncompleteRun, RecordKind, RunRecord};
+use replication_backup_log::{
+    Objects,
+    chain::{end_segment, segment_name},
+    names::SegmentName,
+    times,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::pace::Pace;
@@ -14,8 +20,6 @@ use crate::{
     deps::BackupDeps,
     error::{Error, Result},
     scan::{self, Export},
-    storage::{Objects, SegmentName, end_segment, segment_name},
-    times,
 };
 
 /// Segments that are read concurrently. A quiet namespace has many small ones.
@@ -79,7 +83,7 @@ impl Reader {
         let options = progress.options.unwrap_or_default();
         let kind = match &source.backup_uri {
             Some(uri) => Kind::Backup(BackupReader {
-                objects: Objects::open(deps, uri)?,
+                objects: deps.objects(uri)?,
                 range: progress.segments.clone().unwrap_or_default(),
                 skips_damaged: options.skip_damaged,
                 fetched: VecDeque::new(),
@@ -144,6 +148,7 @@ impl BackupReader {
             let names = numbers.filter_map(|n| segment_name(&range.chain_id, &range.parts, n));
             let names = Vec::from_iter(names);
             let segments = join_all(names.iter().map(|name| self.objects.segment(name))).await;
+            let segments = segments.into_iter().map(|segment| Ok(segment?));
             self.fetched.extend(names.into_iter().zip(segments));
         }
         let page = match self.fetched.pop_front() {
@@ -162,7 +167,7 @@ impl BackupReader {
     }
 
     async fn damaged(&self, name: &SegmentName, cause: String) -> Result<Page> {
-        let runs = match self.objects.keys(name).await {
+        let runs = match self.objects.keys(name).await.map_err(Error::from) {
             Err(Error::Damaged(_)) => None,
             runs => Some(runs?),
         };

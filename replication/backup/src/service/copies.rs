@@ -2,6 +2,7 @@
 
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
+use cluster_archive::canonical_uri;
 use namespaces::{
     CopyPurpose, CopyStage, Namespace, NamespaceCopy, Refusal, limits::ID_LENGTH, rules::NewCopy,
 };
@@ -9,12 +10,12 @@ use proto_failover::meridian::backup::v1::{
     CopyInfo, CopyOptions, CopyProgress, CopyState, Source, StartCopyRequest, source::Kind,
 };
 use proto_messages::time::duration_from_proto;
+use replication_backup_log::times;
 
 use crate::{
     copy::{Plan, load_progress},
     deps::BackupDeps,
     error::{Error, Result, in_storage_time},
-    times,
 };
 
 const WAIT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(86_400);
@@ -122,7 +123,7 @@ fn check_same_restore(namespace: &Namespace, source: &Source) -> Result<()> {
         return Err(name_taken(namespace));
     };
     let is_same_source = match (&source.kind, &copy.source.backup_uri) {
-        (Some(Kind::BackupUri(wanted)), Some(uri)) => wanted == uri,
+        (Some(Kind::BackupUri(wanted)), Some(uri)) => canonical_uri(wanted) == canonical_uri(uri),
         (Some(Kind::Namespace(wanted)), None) => wanted == copy.source.name.as_str(),
         _ => false,
     };

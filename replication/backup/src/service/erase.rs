@@ -5,25 +5,29 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use cluster_archive::{ArchiveError, canonical_uri};
 use futures::future::try_join_all;
 use namespaces::Namespace;
-use proto_failover::meridian::backup::v1::{Erasure, Manifest};
-use proto_ids::{NamespaceId, Timestamp};
+use proto_failover::meridian::backup::v1::{EarlierVersions, Erasure};
+use proto_ids::NamespaceId;
 use proto_replication::meridian::replication::v1::{RecordKind, ShardRunKey};
-use tokio::time::{Instant, sleep};
+use replication_backup_log::{
+    Catalog, ErasureLease, Objects,
+    chain::Chain,
+    names::{self, SegmentName},
+};
 
 use crate::{
+    cursor,
     deps::BackupDeps,
     error::{Error, Result},
+    requests,
     scan::{Export, KeyPage},
-    storage::{Catalog, ErasureLease, Objects, SegmentName},
-    times,
 };
 
 /// A backup whose latest time is this old is taken to have no writer.
 const STOPPED_AFTER: Duration = Duration::from_secs(600);
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
-const POLL_EVERY: Duration = Duration::from_secs(1);
 const SEARCHES_AT_ONCE: usize = 16;
 
 type Report<'a> = &'a (dyn Fn(&Erasure) + Sync);
@@ -34,16 +38,23 @@ pub(super) async fn erase(
     workflow_id: &str,
     report: Report<'_>,
 ) -> Result<Erasure> {
-    let objects = Objects::open(deps, uri)?;
-    let mut catalog = Catalog::read(&objects).await?;
-    let chain = catalog.chains.last();
+    let objects = deps.objects(uri)?;
+    let catalog = Catalog::read(&objects).await?;
+    let chain = catalog.chains().last();
     let chain = chain.ok_or_else(|| Error::Refused(format!("there is no backup at {uri}")))?;
     check_cluster(deps, chain)?;
     let namespace_id = NamespaceId::new(&chain.namespace_id);
     let original = deps.registry.resolve_id(&namespace_id).await?;
-    let original = original.filter(|n| n.backup().is_some_and(|backup| is_same(&backup.uri, uri)));
-    if let Some(original) = &original {
-        catalog = caught_up(deps, &objects, original).await?;
+    let running_at = original.as_deref().and_then(requests::uri_of);
+    // A backup that is off continues where it was if it is enabled again.
+    let original = original.filter(|_| {
+        running_at
+            .as_ref()
+            .is_none_or(|it| *it == canonical_uri(uri))
+    });
+    if let Some(original) = original.as_ref().filter(|_| running_at.is_some()) {
+        // Until then, a segment with the workflow may still be in flight.
+        requests::reach(deps, &objects, original, deps.now(), CATCH_UP_WITHIN).await?;
     }
     let mut erasure = Erasure::default();
     let segments = search(&objects, &catalog, workflow_id, &mut erasure, report).await?;
@@ -61,14 +72,18 @@ pub(super) async fn erase(
         }
         Ok::<_, Error>(())
     };
-    rewrite.await.and(lease.release().await)?;
+    let rewritten = rewrite.await;
+    let released = lease.release().await;
+    rewritten?;
+    released?;
+    erasure.set_earlier_versions(earlier_versions(&objects).await);
     erasure.is_complete = true;
     Ok(erasure)
 }
 
 /// Only the writer's cluster knows for sure which runs exist.
-fn check_cluster(deps: &BackupDeps, chain: &Manifest) -> Result<()> {
-    let latest = times::from_wire(chain.complete_time).max(times::from_wire(chain.start_time));
+fn check_cluster(deps: &BackupDeps, chain: &Chain) -> Result<()> {
+    let latest = cursor::latest_activity(chain);
     if chain.cluster == deps.clusters.current_name().as_str()
         || STOPPED_AFTER <= deps.now().since(latest)
     {
@@ -82,32 +97,13 @@ fn check_cluster(deps: &BackupDeps, chain: &Manifest) -> Result<()> {
     )))
 }
 
-fn is_same(uri: &str, other: &str) -> bool {
-    uri.trim_end_matches('/') == other.trim_end_matches('/')
-}
-
-/// Waits until the backup has every change up to now. Until then, a segment with the workflow may
-/// still be in flight.
-async fn caught_up(deps: &BackupDeps, objects: &Objects, original: &Namespace) -> Result<Catalog> {
-    let target = deps
-        .now()
-        .min(original.deletion.map_or(Timestamp::MAX, |d| d.since));
-    let target = Timestamp::from_millis(target.millis());
-    let began = Instant::now();
-    while began.elapsed() < CATCH_UP_WITHIN {
-        let catalog = Catalog::read(objects).await?;
-        if catalog
-            .restorable()
-            .is_some_and(|range| target <= range.latest)
-        {
-            return Ok(catalog);
-        }
-        sleep(POLL_EVERY).await;
+/// It does not depend on this erasure, so that a repeated one reports the same.
+async fn earlier_versions(objects: &Objects) -> EarlierVersions {
+    match objects.store.keeps_versions().await {
+        Ok(Some(true)) => EarlierVersions::Kept,
+        Ok(Some(false)) => EarlierVersions::Gone,
+        Ok(None) | Err(_) => EarlierVersions::Unspecified,
     }
-    Err(Error::Unavailable(format!(
-        "the backup of namespace {} is behind, and may yet store the workflow; see `meridian status`",
-        original.name
-    )))
 }
 
 /// Returns the segments that have the workflow, and notes its runs.
@@ -120,7 +116,10 @@ async fn search(
 ) -> Result<Vec<SegmentName>> {
     let mut found = Vec::new();
     let mut run_ids = BTreeSet::new();
-    for chain_id in catalog.manifests.keys() {
+    // The folders include those of chains that no manifest names any more.
+    let mut chain_ids = BTreeSet::from_iter(objects.store.folders(usize::MAX).await?);
+    chain_ids.extend(catalog.chains().iter().map(|chain| chain.chain_id.clone()));
+    for chain_id in chain_ids.iter().filter(|id| names::is_id(id)) {
         let names = Vec::from_iter(objects.list_segments(chain_id).await?);
         for names in names.chunks(SEARCHES_AT_ONCE) {
             let keys =
@@ -175,10 +174,15 @@ async fn remove_from(objects: &Objects, name: &SegmentName, workflow_id: &str) -
         .erase(name, workflow_id)
         .await
         .map_err(|error| match error {
-            Error::Damaged(cause) => Error::Damaged(format!(
+            ArchiveError::Damaged(cause) => Error::Damaged(format!(
                 "{cause}, so it cannot be rewritten. Put an intact copy back, or delete it and {}",
                 name.keys()
             )),
-            error => error,
+            ArchiveError::Forbidden(cause) => Error::Refused(format!(
+                "the storage forbids replacing {}, so the workflow stays until that object \
+                 expires: {cause}",
+                name.runs()
+            )),
+            error => error.into(),
         })
 }

@@ -5,14 +5,14 @@ use std::{sync::Arc, time::Duration};
 use futures::future::join_all;
 use namespaces::{BACKUP_STATUS_COLLECTION, Backup, Namespace};
 use proto_failover::meridian::{
-    backup::v1::{BackupStatus, CopyStatus},
+    backup::v1::{BackupStatus, CopyStatus, GapCause},
     failover::v1::{Problem, ProblemKind},
 };
 use proto_messages::time;
 
 use crate::{context::FailoverDeps, records::Records};
 
-/// A healthy backup is up to 25 s behind, and a standby learns of its progress 5 s later.
+/// For a state that release 0.6.0 has stored.
 const LAG_MAX: Duration = Duration::from_secs(60);
 
 pub(super) async fn read(
@@ -43,28 +43,31 @@ async fn read_one(
         Ok(Err(error)) => failed(error.to_string()),
         Err(_) => failed("the database did not respond in time".to_owned()),
     };
-    // The age of the time itself, so that a job that has stopped cannot look healthy.
-    let lag = stored
-        .latest_time
-        .map(|at| deps.now().since(time::from_proto(&at)));
+    // A time and not a flag, so that a job that has stopped cannot look healthy.
+    let by_lag = (stored.latest_time).map(|at| time::from_proto(&at).plus(LAG_MAX));
+    let until = (stored.current_until_time.as_ref().map(time::from_proto)).or(by_lag);
     BackupStatus {
         namespace: namespace.name.to_string(),
         uri: backup.uri,
         retention: Some(time::duration_to_proto(backup.retention)),
-        is_current: lag.is_some_and(|lag| lag <= LAG_MAX),
+        is_current: !stored.needs_successor && Some(deps.now()) <= until,
         ..stored
     }
 }
 
 pub(super) fn problem(cluster: &str, backup: &BackupStatus) -> Option<Problem> {
-    if backup.is_current {
-        return None;
-    }
+    let has_loss = (backup.gaps.iter()).any(|gap| gap.cause() == GapCause::LostObjects);
     let state = match backup.latest_time {
+        _ if backup.needs_successor => "has stopped",
+        _ if backup.is_current && has_loss => "cannot restore some times",
+        _ if backup.is_current => return None,
         Some(_) => "is behind",
         None => "cannot restore any time yet",
     };
     let cause = match backup.error.as_str() {
+        "" if has_loss => {
+            "objects are missing from its storage. `meridian namespace backup info` names the times"
+        }
         "" => "the active cluster is still storing the runs, or a worker host is missing",
         error => error,
     };

@@ -347,6 +347,18 @@ pub enum Action {
         /// Backs up again at a random moment in this time, during the next steps. Simulation only.
         within: Option<Span>,
     },
+    /// Runs a copy of a cluster's database that reaches only the storage of `world.backup`, and
+    /// forces the namespace active there. Checks that the backup refuses the copy, and stays current.
+    RunCopy {
+        /// The cluster whose database is copied.
+        cluster: String,
+    },
+    /// Deletes objects of `world.backup`, and lengthens its retention so that no base is due. Checks
+    /// that the status soon reports only times that can be restored, including the present.
+    LoseBackupObjects {
+        /// Fraction of the objects, from 0 to 1. The newest segment is always among them.
+        share: f64,
+    },
     /// Restarts a cluster from its `backup`, marked as restored.
     Restore {
         /// The cluster.

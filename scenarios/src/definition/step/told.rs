@@ -52,6 +52,7 @@ impl Action {
             | Self::CutStore { cluster, .. }
             | Self::MendStore { cluster }
             | Self::Backup { cluster, .. }
+            | Self::RunCopy { cluster }
             | Self::Restore { cluster }
             | Self::RestoreUntold { cluster }
             | Self::ReplaceDatabase { cluster, .. }
@@ -82,6 +83,7 @@ impl Action {
             | Self::StopStore {}
             | Self::StartStore {}
             | Self::LoseConnections {}
+            | Self::LoseBackupObjects { .. }
             | Self::WaitConverged { .. } => vec![],
         }
     }
@@ -102,6 +104,8 @@ impl Action {
             | Self::RestoreUntold { .. }
             | Self::ReplaceDatabase { .. }
             | Self::DamageRows { .. }
+            | Self::RunCopy { .. }
+            | Self::LoseBackupObjects { .. }
             | Self::LoseLists { .. } => true,
             Self::Switchover { meanwhile, .. } => {
                 let mut meanwhile = meanwhile.iter();
@@ -234,6 +238,10 @@ impl Action {
             Self::MendStore { cluster } => format!("the store of {cluster} recovers"),
             Self::Settings { .. } => "change the dynamic configuration".to_owned(),
             Self::Backup { cluster, .. } => format!("back up {cluster}"),
+            Self::RunCopy { cluster } => format!("run a copy of the database of {cluster}"),
+            Self::LoseBackupObjects { share } => {
+                format!("the backup loses {:.0} % of its objects", 100.0 * share)
+            }
             Self::Restore { cluster } => format!("restore {cluster} from its backup"),
             Self::RestoreUntold { cluster } => {
                 format!("replace the database of {cluster} with a stale copy")

@@ -44,6 +44,17 @@ const WORKLOAD: [(&str, &[&str]); 13] = [
 /// indefinitely for a child that was lost with it, and no checker excuses its last settings.
 const WORKLOAD_WITH_LOSS: [(&str, &str); 2] = [("mix", r#"["echo"]"#), ("all_rpcs", "false")];
 
+const BACKUP_FAULTS: [Option<&str>; 8] = [
+    None,
+    None,
+    None,
+    None,
+    Some(r#"do = "run_copy", cluster = "west""#),
+    Some(r#"do = "run_copy", cluster = "east""#),
+    Some(r#"do = "lose_backup_objects", share = 0.2"#),
+    Some(r#"do = "lose_backup_objects", share = 1.0"#),
+];
+
 /// A drill in a form that can be reduced.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Outline {
@@ -62,6 +73,8 @@ pub(super) struct Outline {
     /// Whether standbys collect a run's batches, as they do under a higher load.
     collects: bool,
     has_backup: bool,
+    /// Applies only with a backup. It precedes the episodes.
+    backup_fault: Option<&'static str>,
 }
 
 /// The active cluster reaches only one standby, and then dies and never returns.
@@ -148,6 +161,7 @@ impl Outline {
             automatic: Vec::new(),
             collects: false,
             has_backup: false,
+            backup_fault: None,
         };
         if random.number().is_multiple_of(6) {
             let replaced = outline.episodes.drain(..).take(3);
@@ -161,6 +175,7 @@ impl Outline {
         }
         outline.collects = pick(random, &[true, false]) && outline.automatic.is_empty();
         outline.has_backup = pick(random, &[true, false, false]);
+        outline.backup_fault = pick(random, &BACKUP_FAULTS);
         outline
     }
 
@@ -210,6 +225,7 @@ impl Outline {
         add(&|outline| outline.ending = None);
         add(&|outline| outline.is_sync = !outline.automatic.is_empty());
         add(&|outline| outline.collects = false);
+        add(&|outline| outline.backup_fault = None);
         add(&|outline| outline.has_backup = false);
         add(&|outline| outline.clusters = 2);
         add(&|outline| outline.shards = 1);
@@ -236,6 +252,8 @@ impl Outline {
         let has_witness = !self.automatic.is_empty();
         (script.steps).extend(has_witness.then(|| automatic::ENABLE.to_owned()));
         script.run(RUN_MS[1]);
+        let backup_fault = self.backup_fault.filter(|_| self.has_backup);
+        script.steps.extend(backup_fault.map(str::to_owned));
         (script.steps).extend(self.automatic.iter().flat_map(automatic::Episode::steps));
         for episode in &self.episodes {
             script.add_episode(episode);
@@ -386,6 +404,8 @@ mod tests {
             "sync",
             "witness",
             "kill_if_armed",
+            "run_copy",
+            "lose_backup_objects",
         ] {
             assert!(actions.contains(action), "no seed draws {action}");
         }

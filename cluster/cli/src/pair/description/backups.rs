@@ -12,6 +12,8 @@ pub(in crate::pair) struct Backups {
     pub storage: String,
     /// The region of an S3 bucket.
     pub region: Option<String>,
+    /// Where each host has the keys that encrypt backups.
+    pub key_file: Option<String>,
 }
 
 impl Backups {
@@ -29,6 +31,13 @@ impl Backups {
                 && path.trim_end_matches('/').split('/').all(is_plain),
             "the backup storage must be file:///PATH, s3://BUCKET[/PATH] or gs://BUCKET[/PATH], with \
              only letters, digits, dots, dashes and underscores between the slashes"
+        );
+        let is_plain_file =
+            |file: &str| (file.strip_prefix('/')).is_some_and(|path| path.split('/').all(is_plain));
+        ensure!(
+            self.key_file.as_deref().is_none_or(is_plain_file),
+            "the backups' key file needs an absolute path, with only letters, digits, dots, dashes \
+             and underscores between the slashes"
         );
         Ok(match (scheme, &self.region) {
             ("s3", Some(region)) if is_word(region) => {
@@ -48,7 +57,13 @@ mod tests {
 
     fn provider(storage: &str, region: Option<&str>) -> anyhow::Result<String> {
         let (storage, region) = (storage.to_owned(), region.map(str::to_owned));
-        Backups { storage, region }.provider()
+        let key_file = None;
+        Backups {
+            storage,
+            region,
+            key_file,
+        }
+        .provider()
     }
 
     #[test]

@@ -35,6 +35,7 @@ impl Display for Description {
         if let Some(backups) = &self.backups {
             writeln!(f, "\n[backups]\nstorage = \"{}\"", backups.storage)?;
             optional(f, "region", backups.region.as_ref())?;
+            optional(f, "key_file", backups.key_file.as_ref())?;
         }
         self.temporal.iter().try_for_each(|one| temporal(f, one))
     }

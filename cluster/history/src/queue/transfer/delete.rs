@@ -75,10 +75,10 @@ async fn carry_out(
             Err(error) => return after_read(ReadError::Shard(error)),
         }
     }
+    if waits_for_backup(deps, shard, task) {
+        return Outcome::Retry(LATER);
+    }
     if mode == ExecutionMode::Active {
-        if waits_for_backup(deps, shard, task).await {
-            return Outcome::Retry(LATER);
-        }
         match close::close(deps, shard, &task.run).await {
             Outcome::Done => {}
             outcome => return outcome,
@@ -102,7 +102,10 @@ async fn carry_out(
 
 /// A backup reads a run some seconds after it has changed. If the run were gone by then, a restore
 /// could not reach the moment before its deletion. A backup that is stuck delays it only briefly.
-async fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bool {
+///
+/// A cluster that has become a standby waits too. Otherwise the new active cluster, which waits,
+/// would find the run missing there, and resend it.
+fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bool {
     let namespace = deps.registry.by_id(&task.run.namespace_id);
     let Some(namespace) = namespace.filter(|namespace| namespace.backup().is_some()) else {
         return false;
@@ -110,14 +113,7 @@ async fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask)
     let now = Timestamp::from_nanos(deps.clock.now_nanos());
     // The backup of a deleted namespace has stopped by the time that its runs are removed.
     let since = (namespace.deletion).map_or(task.at, |deletion| deletion.since.min(task.at));
-    if FINAL_BACKUP_WITHIN <= now.since(since) || !shard.awaits_backup(&task.run) {
-        return false;
-    }
-    // After a failover, the cluster that accepted the request removes its copy without waiting.
-    // If this cluster waited, its verification would report that copy as missing, and resend it.
-    let accepted_under = shard.read(&task.run, |run| run.execution_info.deletion_version);
-    !namespace.is_replicated()
-        || (accepted_under.await).map_or(true, |version| version == namespace.failover_version)
+    now.since(since) < FINAL_BACKUP_WITHIN && shard.awaits_backup(&task.run)
 }
 
 /// Ends a deletion whose run a later active cluster has continued. The shard keeps that run, unless

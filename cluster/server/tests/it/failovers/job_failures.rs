@@ -98,7 +98,7 @@ async fn a_backup_that_cannot_be_written_fails_its_job() {
     let enable = format!("namespace backup enable --to {uri} --retention 1h");
     expect(&west, 0, &enable).await;
     until("the backup has begun", async || {
-        storage.join("manifests").exists()
+        storage.join("log").exists()
     })
     .await;
     assert!(!is_failing(&west, "namespace-backups"));

@@ -74,6 +74,20 @@ pub(super) fn check(
     }
 }
 
+impl MessageType {
+    /// Returns the bytes that decoding would allocate for elements. Returns `None` if they exceed
+    /// `budget`, or if the encoding is invalid.
+    pub fn allocated_bytes(self, encoded: &[u8], budget: usize) -> Option<usize> {
+        let Self(table, message) = self;
+        let mut scan = Scan {
+            table,
+            budget,
+            used: 0,
+        };
+        scan.message(message, encoded, 0).map(|()| scan.used)
+    }
+}
+
 impl Scan {
     /// Returns `None` as soon as the budget is exceeded or the encoding is invalid.
     fn message(&mut self, message: usize, mut encoded: &[u8], depth: usize) -> Option<()> {

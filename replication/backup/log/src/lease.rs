@@ -7,20 +7,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster_archive::ArchiveError;
 use proto_ids::Timestamp;
 
-use super::{names, objects::Objects};
-use crate::{
-    error::{Error, Result},
-    times,
-};
+use crate::{Result, names, objects::Objects, times};
 
 const LEASE_FOR: Duration = Duration::from_secs(330);
 /// A lease with less time left is renewed. The storage calls for one segment end much sooner, which
 /// leaves room for clocks that differ.
 const LEFT_MIN: Duration = Duration::from_secs(300);
 
-pub(crate) struct ErasureLease<'a> {
+/// The lease of one erasure.
+pub struct ErasureLease<'a> {
     objects: &'a Objects,
     holder_id: String,
     /// The end of the lease that may be stored.
@@ -28,6 +26,7 @@ pub(crate) struct ErasureLease<'a> {
 }
 
 impl<'a> ErasureLease<'a> {
+    /// Acquires nothing yet.
     pub fn new(objects: &'a Objects, holder_id: String) -> Self {
         Self {
             objects,
@@ -44,30 +43,37 @@ impl<'a> ErasureLease<'a> {
         }
         let store = &self.objects.store;
         let own = names::lease(*self.until.insert(now.plus(LEASE_FOR)), &self.holder_id);
-        store.put(&own, Bytes::new()).await?;
+        store.create(&own, Bytes::new()).await?;
         let mut contested_until = None;
         for name in store.list(names::LEASES).await? {
             match names::parse_lease(&name) {
                 Some((until, holder_id)) if holder_id != self.holder_id && now < until => {
                     contested_until = contested_until.max(Some(until));
                 }
-                Some(_) if name != own => store.delete(&name).await?,
+                Some(_) if name != own => self.remove(&name).await?,
                 _ => {}
             }
         }
         contested_until.map_or(Ok(()), |until| {
-            Err(Error::Refused(format!(
+            Err(ArchiveError::Invalid(format!(
                 "another erasure is rewriting this backup; retry when it has finished, or after {}",
                 times::text(until)
             )))
         })
     }
 
+    /// Lets the next erasure begin. Without the right to delete, that has to wait for the lease's end.
     pub async fn release(self) -> Result<()> {
-        if let Some(until) = self.until {
-            let name = names::lease(until, &self.holder_id);
-            self.objects.store.delete(&name).await?;
+        match self.until {
+            Some(until) => self.remove(&names::lease(until, &self.holder_id)).await,
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    async fn remove(&self, name: &str) -> Result<()> {
+        match self.objects.store.delete(name).await {
+            Err(ArchiveError::Forbidden(_)) => Ok(()),
+            result => result,
+        }
     }
 }

@@ -1,0 +1,145 @@
+//! Finds and checks backups with nothing but their storage. It writes nothing.
+
+use std::pin::pin;
+
+use cluster_archive::{ArchiveError, Providers, canonical_uri};
+use futures::{StreamExt, stream};
+
+use crate::{
+    Result,
+    catalog::Catalog,
+    chain::{needed_segments, push_lost, record_check, segment_name},
+    names,
+    objects::Objects,
+    sweep::Sweep,
+};
+
+/// The folders that a search opens, and how deep they may be below its URI.
+const FOLDERS_MAX: usize = 10_000;
+const DEPTH_MAX: usize = 4;
+/// This bounds the memory of a verification.
+const SEGMENTS_AT_ONCE: usize = 4;
+const CAUSES_MAX: usize = 100;
+
+/// The result of [`find`].
+#[derive(Default)]
+pub struct Found {
+    /// In alphabetical order.
+    pub uris: Vec<String>,
+    /// Whether there were too many folders to search them all.
+    pub is_truncated: bool,
+}
+
+/// The progress, and then the result, of [`verify`].
+#[derive(Clone, Default)]
+pub struct Verification {
+    /// The segments that the backup names.
+    pub segments: u64,
+    /// Those that have been read, or found to be damaged.
+    pub segments_read: u64,
+    /// The records in the intact ones.
+    pub records: u64,
+    /// What is wrong with the first of the damaged ones.
+    pub causes: Vec<String>,
+}
+
+/// Returns the backups at or below a URI.
+pub async fn find(providers: &Providers, uri: &str) -> Result<Found> {
+    let mut found = Found::default();
+    let mut unopened = vec![(uri.to_owned(), 0)];
+    for _ in 0..FOLDERS_MAX {
+        let Some((uri, depth)) = unopened.pop() else {
+            break;
+        };
+        let store = match providers.open_backup(&uri) {
+            // No backup can have such a name.
+            Err(ArchiveError::Invalid(_)) if 0 < depth => continue,
+            store => store?,
+        };
+        let uri = canonical_uri(&uri);
+        let chains = store.page(names::CHAINS, None).await?.names;
+        let manifests = store.page(names::LOG, None).await?.names;
+        if chains.iter().any(|it| names::parse_chain(it).is_some())
+            || (manifests.iter()).any(|it| names::parse_manifest(it).is_some())
+        {
+            found.uris.push(uri);
+        } else if depth < DEPTH_MAX {
+            let folders = store.folders(FOLDERS_MAX).await?.into_iter();
+            let below = |folder: String| format!("{uri}/{}", folder.replace('%', "%25"));
+            unopened.extend(folders.map(|folder| (canonical_uri(&below(folder)), depth + 1)));
+        }
+    }
+    found.is_truncated = !unopened.is_empty();
+    found.uris.sort();
+    Ok(found)
+}
+
+/// Reads the backup, and records which of its segments are missing now.
+pub async fn survey(objects: &Objects) -> Result<Catalog> {
+    let mut catalog = Catalog::read(objects).await?;
+    let mut sweep = Sweep::new(catalog.chains());
+    while !sweep.is_done() {
+        sweep.step(objects, &mut catalog.manifest.chains).await?;
+    }
+    without_expired_losses(objects, catalog).await
+}
+
+/// Like [`survey`], but reads every segment, and records a damaged one as lost.
+pub async fn verify(
+    objects: &Objects,
+    mut report: impl FnMut(&Verification),
+) -> Result<(Catalog, Verification)> {
+    let mut catalog = Catalog::read(objects).await?;
+    let needed = catalog.chains().iter().map(needed_segments);
+    let mut result = Verification {
+        segments: needed.map(|it| it.end.saturating_sub(it.start)).sum(),
+        ..Verification::default()
+    };
+    for chain in &mut catalog.manifest.chains {
+        let (id, parts) = (chain.chain_id.clone(), chain.parts.clone());
+        let needed = needed_segments(chain);
+        let names = (needed.clone()).filter_map(|number| segment_name(&id, &parts, number));
+        let reads = stream::iter(names).map(|name| async move {
+            let records = objects.segment(&name).await.map(|it| it.records.len());
+            (name.number, records)
+        });
+        let (mut reads, mut damaged) = (pin!(reads.buffered(SEGMENTS_AT_ONCE)), Vec::new());
+        while let Some((number, records)) = reads.next().await {
+            match records {
+                Ok(records) => result.records += records as u64,
+                Err(ArchiveError::Damaged(cause)) => {
+                    push_lost(&mut damaged, number..number + 1);
+                    result.causes.push(cause);
+                    result.causes.truncate(CAUSES_MAX);
+                }
+                Err(error) => return Err(error),
+            }
+            result.segments_read += 1;
+            report(&result);
+        }
+        record_check(chain, needed, &damaged);
+    }
+    let catalog = without_expired_losses(objects, catalog).await?;
+    if catalog.chains().iter().all(|chain| chain.lost.is_empty()) {
+        result.causes.clear();
+    }
+    Ok((catalog, result))
+}
+
+/// The writer may have deleted expired segments during the check.
+async fn without_expired_losses(objects: &Objects, mut catalog: Catalog) -> Result<Catalog> {
+    if catalog.chains().iter().all(|chain| chain.lost.is_empty()) {
+        return Ok(catalog);
+    }
+    let now = Catalog::read(objects).await?;
+    for chain in &mut catalog.manifest.chains {
+        let kept = now.chains().iter().find(|it| it.chain_id == chain.chain_id);
+        let first_kept = match kept {
+            Some(kept) => needed_segments(kept).start,
+            None if now.manifest.log_lost_time.is_some() || now.chains().is_empty() => 0,
+            None => u64::MAX,
+        };
+        record_check(chain, 0..first_kept, &[]);
+    }
+    Ok(catalog)
+}
