@@ -1,5 +1,6 @@
-"""A deletion that waits for the backup when the active cluster changes."""
+"""Switchovers leave no gap, even while a deletion waits for the backup. A forced failover leaves one."""
 
+import asyncio
 import json
 from datetime import datetime
 
@@ -9,16 +10,21 @@ from scenarios.harness.pair import Pair
 from scenarios.harness.process import CommandFailed
 from scenarios.harness.wait import until
 
+# A standby can continue a chain once it has followed the backup for about 20 s.
+FOLLOW_SECONDS = 25
+
 
 async def until_current(cluster, uri):
     """Waits until the backup's latest time has passed the present."""
     present = orders.now()
 
     async def is_current():
+        # An idle backup advances once a minute, or when a restore requests a later time.
+        await cluster.run_cli(f"namespace restore --from {uri} --at {orders.flag(present)} --dry-run")
         preview = await cluster.cli(f"namespace restore --from {uri} --dry-run")
         return present < datetime.fromisoformat(preview["latest_time"])
 
-    await until("the backup reaches the present", is_current, retry_on=(CommandFailed,))
+    await until("the backup reaches the present", is_current, every=1, retry_on=(CommandFailed,))
 
 
 async def run(rig):
@@ -30,6 +36,7 @@ async def run(rig):
     await pair.register("orders", retry=True)
     await west.retry_cli(f"namespace backup enable -n orders --to {uri}")
     await west.retry_cli(f"namespace restore --from {uri} --dry-run")
+    await asyncio.sleep(FOLLOW_SECONDS)
     # Both clusters have written the backup before, so a deletion in either could wait for it.
     for source, target in [(west, east), (east, west)]:
         await source.retry_cli(f"namespace switchover -n orders --to {target.name}")
@@ -51,19 +58,29 @@ async def run(rig):
     aside.rename(storage)
     await until_current(east, uri)
 
-    # Neither cluster's part of the backup has the run.
+    # The run was deleted before either cluster could store it.
     for options in ["--dry-run", "--as restored"]:
         result = await east.run_cli(f"namespace restore --from {uri} --at {orders.flag(existed_at)} {options}")
-        assert (result.returncode, json.loads(result.stdout)["open_runs"]) == (3, 0), result
-    await names_the_gaps(east, uri, existed_at)
+        report = json.loads(result.stdout)
+        assert (result.returncode, report["open_runs"]) == (3, 0), result
+        assert [run["workflow_id"] for run in report["incomplete"]] == ["deleted"], report
+    assert (await east.cli(f"namespace restore --from {uri} --dry-run"))["gaps"] == []
     assert "resending missing runs" not in east.log.read_text(), "the verification took the deleted run for a missing one"
 
+    east.kill()
+    time_in_gap = orders.now()
+    await west.retry_cli("namespace failover -n orders --to west --accept-unknown")
+    await orders.start_order(await orders.connect(west, "orders"), "late")
+    await until_current(west, uri)
+    await names_the_gap(west, uri, time_in_gap)
 
-async def names_the_gaps(cluster, uri, time_in_gap):
+
+async def names_the_gap(cluster, uri, time_in_gap):
     line = f"namespace restore --from {uri} --dry-run --at"
-    preview = json.loads((await cluster.run_cli(f"{line} {orders.flag(time_in_gap)}")).stdout)
-    assert len(preview["gaps"]) == 3, preview
-    gap = preview["gaps"][-1]
+    result = await cluster.run_cli(f"{line} {orders.flag(time_in_gap)}")
+    preview = json.loads(result.stdout)
+    assert result.returncode == 3 and [gap["cause"] for gap in preview["gaps"]] == ["new_chain"], result
+    [gap] = preview["gaps"]
     assert preview["incomplete"][0]["cause"].endswith(f"The last time before the gap is {gap['after_time']}"), preview
     before, after = [await cluster.cli(f"{line} {gap[end]}") for end in ("after_time", "before_time")]
     assert before["later_work_end_time"] == gap["after_time"], before
