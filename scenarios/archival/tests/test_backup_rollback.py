@@ -1,5 +1,5 @@
-"""The active cluster's database is rolled back while the standby is down. The backup must neither call the remaining runs
-complete, nor delete its only copy of the others."""
+"""The active cluster's database is rolled back while the standby is down. The backup must wait for a declared successor,
+and then neither call the remaining runs complete, nor delete its only copy of the others."""
 
 import json
 import shutil
@@ -39,6 +39,16 @@ async def run(rig):
     await west.schema("restored")
     await west.start()
     await west.retry_cli("namespace failover -n orders --to west --accept-unknown")
+
+    async def needs_successor():
+        [backup] = json.loads((await west.run_cli("status")).stdout)["backups"]
+        return backup["needs_successor"] and backup
+
+    backup = await until("the status asks for a successor", needs_successor)
+    assert "meridian namespace backup succeed" in backup["error"], backup
+    assert (await west.cli(f"namespace restore --from {uri} --dry-run"))["open_runs"] == 2, "the old database has written nothing"
+    # The command refuses until the replaced database has been silent for 75 s.
+    await west.retry_cli("namespace backup succeed -n orders")
 
     async def preview(time):
         result = await west.run_cli(f"namespace restore --from {uri} --at {orders.flag(time)} --dry-run")
