@@ -1,4 +1,4 @@
-"""A backup in files, without a standby: a restore that is interrupted, damaged objects, and an erasure."""
+"""A backup in files, without a standby: a restore that is interrupted, damaged objects, an erasure, and lost objects."""
 
 import asyncio
 import json
@@ -6,6 +6,7 @@ import json
 from temporalio.service import RPCError, RPCStatusCode
 
 from scenarios.archival.tests import orders, runs
+from scenarios.harness.process import command
 from scenarios.harness.wait import until
 
 ORDERS = [f"order-{n}" for n in range(20)]
@@ -25,6 +26,7 @@ async def run(rig):
     await survives_a_crash(west, uri)
     await reports_damage(west, uri, max(folder.glob("*/*.runs"), key=lambda path: path.stat().st_size))
     await erases(west, uri, folder)
+    await replaces_lost_segments(west, uri, folder)
 
 
 async def refuses_conflicts(cluster, uri, folder):
@@ -120,6 +122,25 @@ async def erases(cluster, uri, folder):
     assert [await exists(cluster, "erased", order) for order in ORDERS[:2]] == [False, True]
     assert "EraseWorkflowFromBackup" in (await cluster.run_cli("audit list")).stdout
     assert "raise --limit" in (await cluster.run_cli("audit list --limit 1")).stderr
+
+
+async def replaces_lost_segments(cluster, uri, folder):
+    for path in folder.glob("*/*.runs"):
+        path.unlink()
+    result = await command(cluster.binary, "namespace", "backup", "info", "--from", uri)
+    assert result.returncode == 1 and "is missing" in result.stdout, result
+    # The writer lists its objects a minute after a change.
+    await orders.start_order(await orders.connect(cluster, "orders"), "after-loss")
+
+    async def has_new_base():
+        [backup] = [backup for backup in (await status(cluster))["backups"] if backup["namespace"] == "orders"]
+        is_reported = "lost_objects" in [gap["cause"] for gap in backup["gaps"]]
+        return is_reported and (await cluster.run_cli(f"namespace restore --from {uri} --dry-run")).returncode == 0
+
+    await until("the status reports the loss, and the latest time can be restored", has_new_base, every=1)
+    restored = await cluster.cli(f"namespace restore --from {uri} --as replaced")
+    # One order was erased, and two have started since.
+    assert restored["open_runs"] == len(ORDERS) + 1, restored
 
 
 async def exists(cluster, namespace, workflow_id):
