@@ -1,27 +1,40 @@
-"""Measures a namespace's backup and its restore, in one process on SQLite with a backup in files.
+"""Measures a namespace's backup and its restore. Each cluster is one process on SQLite.
 
-It prints the CPU that the backup adds to W2 at a fixed rate, the backup's greatest lag, and the speed and peak memory of
-restores into an empty cluster.
+  cpu      The CPU that a backup in files adds to W2 at a fixed rate, its greatest lag, and its restore.
+  restore  The speed and peak memory of restores of open runs into an empty cluster.
+  verify   The stored bytes of open runs, and the peak memory of `backup verify`. Needs GNU time.
+  idle     The S3 requests of a pair in which nothing changes.
+  busy     The S3 requests, stored bytes and greatest lag of a pair under W2.
 """
 
 import argparse
 import asyncio
 import contextlib
 import json
+import os
 import tempfile
 import time
+from collections import Counter
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path
 
+from scenarios.comparison.counting_s3 import CountingS3, Request, counting_s3
 from scenarios.comparison.usage import cpu_seconds, peak_memory_mb
 from scenarios.harness.cluster import Cluster, Json
+from scenarios.harness.pair import Pair, sqlite_pair
+from scenarios.harness.process import command, output_of
 from scenarios.python.program import run_and_exit
 
 PORT = 23600
 SHARDS = 16
 # The bench command must end within the harness's timeout.
 STARTS_AT_ONCE = 10_000
+BENCH_SECONDS = 60
+# By then the writer has listed its last changes, and the standby has passed them.
+SECONDS_UNTIL_IDLE = 120
+VERIFY_REPEATS = 3
+MEASUREMENTS = ["cpu", "restore", "verify", "idle", "busy"]
 
 
 @contextlib.asynccontextmanager
@@ -35,6 +48,28 @@ async def new_cluster(binary: Path) -> AsyncIterator[Cluster]:
             yield cluster
         finally:
             cluster.kill()
+
+
+@contextlib.asynccontextmanager
+async def new_pair(binary: Path, s3: CountingS3) -> AsyncIterator[Pair[Cluster]]:
+    """Replicates `orders`, and backs it up to `s3`. Each cluster's access key is its name."""
+    provider = {"s3store": {"region": "us-east-1", "endpoint": s3.endpoint, "s3ForcePathStyle": True}}
+    with tempfile.TemporaryDirectory() as folder, sqlite_pair(binary, Path(folder), PORT) as pair:
+        for cluster in pair:
+            cluster.configure({"archival": {"history": {"state": "enabled", "provider": provider}}})
+            cluster.server_environment = {
+                "PATH": os.environ["PATH"],
+                "AWS_ACCESS_KEY_ID": cluster.name,
+                "AWS_SECRET_ACCESS_KEY": "unchecked",
+                "AWS_EC2_METADATA_DISABLED": "true",
+            }
+            await cluster.schema("setup")
+        await pair.start()
+        await pair.connect_clusters()
+        await pair.register("orders", retry=True)
+        await pair.active.retry_cli("namespace backup enable --namespace orders --to s3://backups/orders")
+        await wait_until_current(pair.active)
+        yield pair
 
 
 async def bench(cluster: Cluster, options: str) -> int:
@@ -109,23 +144,102 @@ async def measure_restore(binary: Path, uri: str) -> None:
         )
 
 
-async def measure(arguments: argparse.Namespace, folder: str) -> None:
+async def measure_verify(binary: Path, backup: Path, runs: int) -> None:
+    # A child of this process would inherit its peak memory, so a small program starts the command.
+    line: list[str | Path] = ["time", "--format", "%M", binary, "namespace", "backup", "verify", "--from", backup.as_uri(), "--output", "json"]
+    results = [await command(*line) for _ in range(VERIFY_REPEATS)]
+    reports = [json.loads(output_of(result)) for result in results]
+    assert all(report["records_read"] >= runs for report in reports), reports
+    peaks = ", ".join(f"{int(result.stderr.split()[-1]) * 1024 / 1e6:.1f}" for result in results)
+    sizes = [path.stat().st_size for extension in ("runs", "keys") for path in backup.glob(f"*/*.{extension}")]
+    print(
+        f"verify of {runs} open runs in {reports[0]['segments_read']} segments, {sum(sizes) / runs:.0f} bytes a run: peak memory {peaks} MB",
+        flush=True,
+    )
+
+
+def print_requests(requests: Counter[Request], seconds: float, *, expiring: set[str]) -> None:
+    """Adds a deletion for each new object with an `expiring` extension, because the measurement ends before any expires."""
+    hours = seconds / 3600
+    for request, count in sorted(requests.items()):
+        print(f"  {request.caller} {request.operation} {request.subject}: {count}, or {count / hours:.0f} an hour")
+    deletions = sum(count for request, count in requests.items() if request.operation == "PUT" and request.subject in expiring)
+    total = requests.total()
+    print(f"  {total / hours:.0f} requests an hour, and {(total + deletions) / hours:.0f} with the later deletions", flush=True)
+
+
+async def measure_idle(binary: Path, seconds: int) -> None:
+    with counting_s3() as s3:
+        async with new_pair(binary, s3) as pair:
+            await bench(pair.active, "--workload w2 --rate 5 --duration 5s")
+            await asyncio.sleep(SECONDS_UNTIL_IDLE)
+            s3.take_requests()
+            await asyncio.sleep(seconds)
+            requests = s3.take_requests()
+            for cluster in pair:
+                status = await backup_status(cluster)
+                assert status["is_current"] and not status["error"], status
+            print(f"an idle pair, for {seconds} s:")
+            print_requests(requests, seconds, expiring={"manifest"})
+
+
+async def measure_busy(binary: Path, rate: int, seconds: int) -> None:
+    async def run_load(cluster: Cluster, seconds: int) -> int:
+        periods = [min(BENCH_SECONDS, seconds - start) for start in range(0, seconds, BENCH_SECONDS)]
+        return sum([await bench(cluster, f"--workload w2 --rate {rate} --duration {period}s") for period in periods])
+
+    with counting_s3() as s3:
+        async with new_pair(binary, s3) as pair:
+            workflows = await run_load(pair.active, 15)
+            s3.take_requests()
+            began = time.monotonic()
+            load = asyncio.create_task(run_load(pair.active, seconds))
+            lags_ms = {cluster.name: 0 for cluster in pair}
+            while not load.done():
+                for cluster in pair:
+                    lags_ms[cluster.name] = max(lags_ms[cluster.name], (await backup_status(cluster))["lag_ms"])
+                await asyncio.wait([load], timeout=1)
+            requests, elapsed = s3.take_requests(), time.monotonic() - began
+            workflows += load.result()
+            await wait_until_current(pair.active)
+            print(f"a pair under W2 at {load.result() / elapsed:.0f} a second, for {elapsed:.0f} s:")
+            print_requests(requests, elapsed, expiring={"manifest", "runs", "keys"})
+            stored = s3.stored_bytes("runs") + s3.stored_bytes("keys")
+            print(f"  {stored / workflows:.0f} bytes for each of {workflows} runs, and {s3.stored_bytes('manifest')} bytes of manifests")
+            for name, lag_ms in lags_ms.items():
+                print(f"  greatest lag in the status of {name}: {lag_ms / 1000:.1f} s", flush=True)
+
+
+async def measure(arguments: argparse.Namespace, folder: Path) -> None:
     binary = arguments.binary.resolve()
-    await measure_cost(binary, f"file://{folder}/w2", arguments.rate, arguments.duration)
-    await measure_restore(binary, f"file://{folder}/w2")
-    for runs in arguments.runs:
-        await back_up_open_runs(binary, f"file://{folder}/{runs}", runs)
-        await measure_restore(binary, f"file://{folder}/{runs}")
+    selected = set(arguments.only)
+    if "cpu" in selected:
+        await measure_cost(binary, (folder / "w2").as_uri(), arguments.rate, arguments.duration)
+        await measure_restore(binary, (folder / "w2").as_uri())
+    for runs in arguments.runs if selected & {"restore", "verify"} else []:
+        backup = folder / str(runs)
+        await back_up_open_runs(binary, backup.as_uri(), runs)
+        if "restore" in selected:
+            await measure_restore(binary, backup.as_uri())
+        if "verify" in selected:
+            await measure_verify(binary, backup, runs)
+    if "idle" in selected:
+        await measure_idle(binary, arguments.idle_duration)
+    if "busy" in selected:
+        await measure_busy(binary, arguments.rate, arguments.busy_duration)
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", type=Path, required=True)
+    parser.add_argument("--only", nargs="+", choices=MEASUREMENTS, default=MEASUREMENTS, help="the measurements to run")
     parser.add_argument("--rate", type=int, default=150, help="W2 workflows a second")
     parser.add_argument("--duration", type=int, default=50, help="seconds of each measurement of CPU")
-    parser.add_argument("--runs", type=int, nargs="*", default=[10_000, 100_000], help="numbers of open runs to restore")
+    parser.add_argument("--runs", type=int, nargs="*", default=[10_000, 100_000], help="numbers of open runs to restore and verify")
+    parser.add_argument("--idle-duration", type=int, default=960, help="seconds for which an idle pair's requests are counted")
+    parser.add_argument("--busy-duration", type=int, default=120, help="seconds for which a busy pair's requests are counted")
     with tempfile.TemporaryDirectory() as folder:
-        asyncio.run(measure(parser.parse_args(), folder))
+        asyncio.run(measure(parser.parse_args(), Path(folder)))
     return 0
 
 
