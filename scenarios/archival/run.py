@@ -14,7 +14,10 @@ from pathlib import Path
 from scenarios.archival.tests.rig import Rig
 from scenarios.python.program import run_and_exit
 
-TESTS = ["reads", "temporal", "kills", "failover", "memory", "restore", "backup_damage", "backup_deletion", "backup_rollback", "backup_switchover", "rehearsal"]
+TESTS = [
+    "reads", "temporal", "kills", "failover", "memory",
+    "restore", "backup_damage", "backup_deletion", "backup_rollback", "backup_switchover", "backup_moves", "rehearsal",
+]
 
 
 def main() -> int:
