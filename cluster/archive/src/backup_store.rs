@@ -19,7 +19,7 @@ use crate::{
     error::{ArchiveError, Result},
     location::{Providers, Storage},
     policy::Archives,
-    storage::Listing,
+    storage::{Directory, Listing},
 };
 
 /// The objects below a backup's URI. It knows nothing of their format. Cheap to clone.
@@ -157,6 +157,17 @@ impl BackupStore {
             stray.delete(name).await?;
         }
         self.place.delete(name).await
+    }
+
+    /// Deletes the temporary files that a killed host has left in a directory. A write that is in
+    /// progress fails, and can be repeated.
+    pub async fn delete_partial_files(&self) -> Result<()> {
+        if matches!(self.place, Place::Directory(_)) {
+            for name in self.list(Directory::PARTIAL).await? {
+                self.place.delete(&name).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Lists the names in one folder that start with `prefix` and follow `after`, in ascending order.

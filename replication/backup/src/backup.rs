@@ -13,6 +13,7 @@ mod opening;
 mod recorder;
 mod retention;
 mod status;
+mod witness;
 mod writer;
 
 use std::time::Duration;
@@ -172,8 +173,16 @@ impl BackupTask {
         loop {
             let requests = async || requests::load(&self.deps, &namespace.id, log.uri()).await;
             match role {
-                Role::Follower(follower) => return follower.round(log, namespace).await,
+                Role::Follower(follower) => {
+                    let observation = follower.round(log, namespace).await?;
+                    return Ok(Observation::of_missing_key(log)
+                        .await
+                        .unwrap_or(observation));
+                }
                 Role::Writer(writer) => {
+                    if let Some(observation) = Observation::of_missing_key(log).await {
+                        return Ok(observation);
+                    }
                     let requests = requests().await?;
                     return writer.round(log, namespace, backup, requests).await;
                 }

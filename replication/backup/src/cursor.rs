@@ -1,5 +1,7 @@
 //! This database's position in a backup's log, and how it compares with the log's head.
 
+use std::time::Duration;
+
 use namespaces::{BACKUP_CURSOR_COLLECTION, Namespace};
 use proto_failover::meridian::backup::v1::{BackupCursor, Succession};
 use proto_ids::{FailoverVersion, NamespaceId, Timestamp};
@@ -12,6 +14,8 @@ use replication_backup_log::{
 
 use crate::{deps::BackupDeps, error::Result, record::Record};
 
+/// A writer that has appended within this time may still be running.
+pub(crate) const RUNNING_WITHIN: Duration = Duration::from_secs(75);
 /// A backup can return to this many former URIs without a declaration.
 const FORMER_TOKENS_MAX: usize = 16;
 
@@ -55,6 +59,7 @@ pub(crate) fn head(catalog: &Catalog, cursor: &BackupCursor) -> Option<Head> {
         token: Token(manifest.token),
         version: chain.failover_version.into(),
         released_to: manifest.released_to_version.map(FailoverVersion::new),
+        has_lost_witness: manifest.has_lost_witness,
         last_succession: manifest.last_succession,
         is_older_release: catalog.has_older_writer,
     };
@@ -72,6 +77,31 @@ pub(crate) fn head(catalog: &Catalog, cursor: &BackupCursor) -> Option<Head> {
 /// Returns the latest time at which the chain's writer is known to have been running.
 pub(crate) fn latest_activity(chain: &Chain) -> Timestamp {
     times::from_wire(chain.complete_time).max(times::from_wire(chain.start_time))
+}
+
+/// The same for the backup's last writer.
+pub(crate) fn last_written(catalog: &Catalog) -> Timestamp {
+    let chain = catalog.chains().last().map(latest_activity);
+    times::from_wire(catalog.manifest.write_time).max(chain.unwrap_or_default())
+}
+
+/// Whether this database is the last writer of the backup at `uri`, which must be canonical.
+pub(crate) async fn is_last_writer(
+    deps: &BackupDeps,
+    catalog: &Catalog,
+    uri: &str,
+) -> Result<bool> {
+    let here = deps.clusters.current_name();
+    let Some(chain) = (catalog.chains().last()).filter(|it| it.cluster == here.as_str()) else {
+        return Ok(false);
+    };
+    let cursor = load(deps, &chain.namespace_id.as_str().into(), uri)
+        .await?
+        .value;
+    let manifest = &catalog.manifest;
+    // The writer may have appended again since `catalog` was read.
+    let is_ahead = (cursor.appended.as_ref()).is_some_and(|own| manifest.number < own.number);
+    Ok(catalog.has_older_writer || is_ahead || tokens(&cursor).contains(&manifest.token))
 }
 
 /// Returns when the namespace first moved on from a failover version, if its history has that.

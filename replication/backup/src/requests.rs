@@ -10,6 +10,7 @@ use replication_backup_log::{Catalog, Objects, times};
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    cursor,
     deps::BackupDeps,
     error::{Error, Result, in_storage_time},
     record::Record,
@@ -83,11 +84,12 @@ pub(crate) async fn reach(
     let time = time.min(namespace.deletion.map_or(Timestamp::MAX, |it| it.since));
     let time = Timestamp::from_millis(time.millis());
     let is_active = namespace.is_active_in(&deps.clusters.current_name());
-    if let Some(uri) = uri_of(namespace).filter(|_| is_active && !namespace.is_deleted()) {
+    let own_uri = uri_of(namespace).filter(|_| is_active && !namespace.is_deleted());
+    if let Some(uri) = &own_uri {
         let want = |requests: &mut BackupRequests| {
             requests.wanted_time = times::to_wire(times::from_wire(requests.wanted_time).max(time));
         };
-        update(deps, &namespace.id, &uri, want).await?;
+        update(deps, &namespace.id, uri, want).await?;
     }
     let began = Instant::now();
     loop {
@@ -95,16 +97,21 @@ pub(crate) async fn reach(
         if status.needs_successor {
             return Err(Error::Refused(status.error));
         }
-        let catalog = in_storage_time(async { Ok(Catalog::read(objects).await?) }).await?;
-        if catalog.restorable().is_some_and(|it| time <= it.latest) {
-            return Ok(catalog);
+        let read = in_storage_time(async { Ok(Catalog::read(objects).await?) }).await;
+        if let Ok(catalog) = &read
+            && catalog.restorable().is_some_and(|it| time <= it.latest)
+        {
+            match &own_uri {
+                Some(uri) if !cursor::is_last_writer(deps, catalog, uri).await? => {}
+                _ => return read,
+            }
         }
         if within <= began.elapsed() {
-            return Err(Error::Unavailable(format!(
+            return read.and(Err(Error::Unavailable(format!(
                 "the backup of namespace {} has not reached {}; see `meridian status`",
                 namespace.name,
                 times::text(time)
-            )));
+            ))));
         }
         sleep(POLL_EVERY).await;
     }

@@ -25,7 +25,15 @@ const PAGE_KEYS: usize = 40;
 pub struct Bucket {
     address: SocketAddr,
     objects: Objects,
+    traffic: Arc<Mutex<Traffic>>,
     _server: Tasks,
+}
+
+struct Traffic {
+    failure_rate: f64,
+    time_per_byte: Duration,
+    /// The method and the body's size of each call to the objects since the last count.
+    requests: Vec<(Method, usize)>,
 }
 
 #[derive(Clone, Default)]
@@ -43,8 +51,15 @@ impl Simulation {
         let listener = Listener::bind(&network, address, None, options).await?;
         let (objects, tasks) = (Objects::default(), Tasks::new("bucket"));
         let (served, random) = (objects.clone(), Random::seeded(self.random().number()));
-        let service =
-            tower::service_fn(move |request| serve(served.clone(), random.clone(), request));
+        let traffic = Arc::new(Mutex::new(Traffic {
+            failure_rate: FAILURE_RATE,
+            time_per_byte: Duration::ZERO,
+            requests: Vec::new(),
+        }));
+        let counted = traffic.clone();
+        let service = tower::service_fn(move |request| {
+            serve(served.clone(), counted.clone(), random.clone(), request)
+        });
         let router = Routes::default()
             .into_axum_router()
             .fallback_service(service);
@@ -52,6 +67,7 @@ impl Simulation {
         Ok(Bucket {
             address,
             objects,
+            traffic,
             _server: tasks,
         })
     }
@@ -66,6 +82,21 @@ impl Bucket {
     /// The port of its API.
     pub fn port(&self) -> u16 {
         self.address.port()
+    }
+
+    /// Sets the share of the calls that fail without an effect. As many fail after it.
+    pub fn set_failure_rate(&self, rate: f64) {
+        self.traffic.lock().failure_rate = rate;
+    }
+
+    /// Slows the uploads down.
+    pub fn set_time_per_byte(&self, time: Duration) {
+        self.traffic.lock().time_per_byte = time;
+    }
+
+    /// Returns the method and the body's size of each request since the last call.
+    pub fn take_requests(&self) -> Vec<(Method, usize)> {
+        std::mem::take(&mut self.traffic.lock().requests)
     }
 
     /// Deletes the objects whose keys `is_lost` selects, and returns their number.
@@ -99,13 +130,19 @@ impl Bucket {
 
 async fn serve<B: BodyExt<Data = Bytes>>(
     objects: Objects,
+    traffic: Arc<Mutex<Traffic>>,
     random: Random,
     request: Request<B>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let (head, body) = request.into_parts();
     let body = body.collect().await.ok().map(|body| body.to_bytes());
-    tokio::time::sleep(LATENCY_MAX.mul_f64(random.part().powi(4))).await;
-    let fails = || random.part() < FAILURE_RATE;
+    let bytes = body.as_ref().map_or(0, Bytes::len);
+    let upload = traffic.lock().time_per_byte * bytes as u32;
+    tokio::time::sleep(upload + LATENCY_MAX.mul_f64(random.part().powi(4))).await;
+    if head.uri.path() != "/token" {
+        traffic.lock().requests.push((head.method.clone(), bytes));
+    }
+    let fails = || random.part() < traffic.lock().failure_rate;
     let result = match body.filter(|_| !fails()) {
         Some(body) => Some(objects.call(&head.method, &head.uri, body)).filter(|_| !fails()),
         None => None,

@@ -8,7 +8,7 @@ use std::{
 
 use cluster_runtime::{Env, network::Listening};
 
-use crate::{Link, Simulation};
+use crate::{Bucket, Link, Simulation};
 
 const SEED: u64 = 1;
 
@@ -58,4 +58,11 @@ pub async fn listen_on_free_port() -> Box<dyn Listening> {
 /// Opens a route to a server that the test can disturb. Needs [`simulate`].
 pub fn link(target: SocketAddr) -> Link {
     SIMULATION.with(|simulation| simulation.get().expect("a simulated test").link(target))
+}
+
+/// Starts an empty bucket. Needs [`simulate`].
+pub async fn bucket() -> Bucket {
+    let simulation = SIMULATION.with(|simulation| simulation.get().cloned());
+    let bucket = simulation.expect("a simulated test").bucket().await;
+    bucket.expect("a free port")
 }

@@ -16,7 +16,7 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_runtime::network::{SharedNetwork, Socket};
-use http::{HeaderValue, Request, Response, Version, header};
+use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body;
 use hyper_util::{
@@ -153,6 +153,10 @@ impl WebClient {
         let exchange = async {
             let response = pool.request(self.prepare(request)?).await;
             let (head, body) = response.map_err(|error| root_cause(&error))?.into_parts();
+            if head.status == StatusCode::PRECONDITION_FAILED {
+                // MinIO then closes the connection without saying so, and the next call would fail.
+                self.0.pool.store(Arc::new(options.empty_pool()));
+            }
             let bytes_max = (transfer.filter(|_| head.status.is_success()))
                 .map_or(options.response_bytes_max, |it| it.response_bytes_max);
             let expected_bytes = body.size_hint().lower().min(bytes_max as u64);

@@ -28,6 +28,8 @@ use crate::{
 /// write the same parts only while they agree on it.
 pub(super) const PART_BYTES: usize = 2 << 20;
 
+const REPLACED: &str = ".meridian-replaced";
+
 /// One version of a run's history, which need not exist yet.
 #[derive(Clone, Copy)]
 pub struct ArchivedHistory<'a> {
@@ -83,6 +85,21 @@ impl<'a> ArchivedHistory<'a> {
             EventId::new(close.event_id),
             time::from_proto(&close.event_time.unwrap_or_default()),
         )))
+    }
+
+    /// Copies its objects to a folder that no reader searches, and returns that folder. A copy of
+    /// the database archives under the same names, so a history that is replaced may be the real one.
+    pub async fn set_aside(&self, close_time: Timestamp) -> Result<String> {
+        let folder = format!("{REPLACED}/{}", close_time.millis());
+        // A file has the whole history, whatever the position.
+        let positions = 0..self.location.directory().map_or(u64::MAX, |_| 1);
+        for name in positions.map(|position| self.name(position)) {
+            let Some(part) = self.location.get(&name).await? else {
+                break;
+            };
+            self.location.put(&format!("{folder}/{name}"), part).await?;
+        }
+        Ok(folder)
     }
 
     /// Reads the first part of the history and returns its first event.

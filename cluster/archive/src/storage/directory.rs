@@ -50,6 +50,9 @@ pub(crate) struct Directory {
 pub(crate) struct PartialFile(NamedTempFile);
 
 impl Directory {
+    /// The prefix of the files that are being written.
+    pub(crate) const PARTIAL: &str = ".partial-";
+
     /// Creates the root and its marker. Only the first use of a URI may call this.
     ///
     /// Refuses if one of the archives `in_use` is missing and may be on the same volume: it contains
@@ -99,7 +102,7 @@ impl Directory {
                 Some(PartialFile(file)) => file,
                 None => {
                     check_root(root, modes)?;
-                    NamedTempFile::with_prefix_in(".partial-", root)?
+                    NamedTempFile::with_prefix_in(Self::PARTIAL, root)?
                 }
             };
             file.write_all(&data)?;

@@ -5,12 +5,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_archive::{
-    ArchiveError, Archives, Backlog, HistoryPage, Listing, Location, ObjectStore, Order, Policy,
-    Providers, VisibilityArchive,
+    ArchiveError, ArchivedHistory, Archives, Backlog, HistoryPage, HistoryWriter, Listing,
+    Location, ObjectStore, Order, Policy, Providers, VisibilityArchive,
 };
 use parking_lot::Mutex;
 use proto_ids::RunKey;
-use proto_messages::temporal::api::history::v1::HistoryEvent;
+use proto_messages::{
+    Wire,
+    temporal::api::history::v1::{History, HistoryEvent},
+};
 use tokio::{sync::Notify, time::sleep};
 
 use crate::world::*;
@@ -252,6 +255,37 @@ async fn a_damaged_archive_is_refused_by_readers_and_rewritten_before_the_deleti
         ));
         case.expect_moved().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_history_that_another_database_has_archived_is_kept_when_it_is_replaced() {
+    let case = Case::new(URIS[0], 1, None).await;
+    sleep(RETENTION / 2).await;
+    let mut other_end = case.events.clone();
+    other_end
+        .last_mut()
+        .unwrap()
+        .event_time
+        .as_mut()
+        .unwrap()
+        .seconds += 1;
+    let history = ArchivedHistory::find(&case.location, &case.run).await;
+    let mut writer = HistoryWriter::new(history.unwrap().unwrap(), "orders");
+    writer
+        .push(History { events: other_end }.to_wire())
+        .await
+        .unwrap();
+    writer.finish().await.unwrap();
+    let objects = case.bucket.objects.lock().clone();
+
+    case.expect_moved().await;
+
+    let kept = case.bucket.objects.lock().clone();
+    assert!(
+        objects
+            .values()
+            .all(|data| kept.values().any(|it| it == data))
+    );
 }
 
 #[tokio::test(start_paused = true)]

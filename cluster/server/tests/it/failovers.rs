@@ -1,6 +1,7 @@
 //! The failover service, through the operator's commands on two replicating clusters.
 
 mod automatic;
+mod backups;
 mod clients;
 mod collection;
 mod job_failures;

@@ -7,8 +7,8 @@
 //!   token is missing writes that the backup has.
 //! - A running writer appends within a known time. A database that has just started waits for that
 //!   long, so that an exact copy falls behind instead of racing with its original.
-//! - A switchover needs the old active cluster, and an automatic failover needs the witness. Any
-//!   copy can force a failover, so that replaces only a writer that has stopped.
+//! - A move proves nothing, because a copy of a whole pair can make one too. The new active cluster
+//!   replaces only a writer that has released the log, has stopped, or has lost its witness.
 //!
 //! Creating each manifest only if it is absent decides every race that remains.
 
@@ -32,6 +32,8 @@ pub struct Head {
     pub version: FailoverVersion,
     /// The later version for which its writer has stopped.
     pub released_to: Option<FailoverVersion>,
+    /// Whether its writer cannot reach the witness, and so would not learn of an automatic failover.
+    pub has_lost_witness: bool,
     /// The number of the first manifest of the last declared successor.
     pub last_succession: u64,
     /// Whether its writer is release 0.6.0, which stores no position and releases nothing.
@@ -78,8 +80,8 @@ pub struct Candidate {
 pub enum Relation {
     /// Their clusters have the same name.
     SameCluster,
-    /// The old active cluster or the witness has agreed to each move since the writer's version.
-    AgreedMove,
+    /// An automatic failover has replaced the writer's cluster without loss.
+    AutomaticFailover,
     /// Any other.
     OtherCluster,
 }
@@ -120,7 +122,8 @@ pub enum Refusal {
 }
 
 /// Decides on a candidate. Unless it is admitted, it must store the head as
-/// [`Position::first_seen`], if it has none under its version.
+/// [`Position::first_seen`], if it has none under its version. After a move that was not forced, it
+/// first lets the previous writer finish its round.
 pub fn admit(head: Option<Head>, position: &Position, candidate: Candidate) -> Admission {
     let when_alone = |ground| {
         if candidate.is_uninterrupted || candidate.is_head_overdue {
@@ -162,8 +165,8 @@ pub fn admit(head: Option<Head>, position: &Position, candidate: Candidate) -> A
             Admission::Refuse(Refusal::Behind)
         };
     }
-    if candidate.relation == Relation::AgreedMove
-        || head.released_to == Some(candidate.version)
+    if head.released_to == Some(candidate.version)
+        || head.has_lost_witness && candidate.relation == Relation::AutomaticFailover
         || head.is_older_release
     {
         Admission::Admit(Ground::TakeOver)

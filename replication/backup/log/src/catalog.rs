@@ -7,7 +7,7 @@ use cluster_archive::ArchiveError;
 use proto_failover::meridian::backup::v1::LogManifest;
 use proto_ids::NamespaceId;
 
-use crate::{Result, chain::Chain, names, objects::Objects, times};
+use crate::{Result, chain::Chain, keys::KeyFile, names, objects::Objects, times};
 
 /// The newest manifests that may be damaged before the log counts as unreadable.
 const DAMAGED_MAX: usize = 20;
@@ -19,6 +19,8 @@ const LISTINGS_MAX: usize = 3;
 pub struct Catalog {
     /// The newest intact one. Its number is 0 if there is none.
     pub manifest: LogManifest,
+    /// The key that has encrypted it, if it was read from the storage.
+    pub manifest_key_id: Option<String>,
     /// The highest number in the log.
     pub newest_number: u64,
     /// Whether release 0.6.0 has written the last chain since that manifest.
@@ -34,11 +36,13 @@ impl Catalog {
         for number in Self::newest_numbers(objects).await?.take(DAMAGED_MAX) {
             catalog.newest_number = catalog.newest_number.max(number);
             let name = names::manifest(number);
-            match objects.require::<LogManifest>(&name).await {
-                Ok(manifest) if is_valid(&manifest, number) => {
+            match objects.open::<LogManifest>(&name).await {
+                Ok(Some((manifest, key))) if is_valid(&manifest, number) => {
                     catalog.manifest = manifest;
+                    catalog.manifest_key_id = key.map(|key| key.id());
                     break;
                 }
+                Ok(None) => catalog.damage.push(format!("the object {name} is missing")),
                 Ok(_) => catalog.damage.push(misleading(&name)),
                 Err(ArchiveError::Damaged(cause)) => catalog.damage.push(cause),
                 Err(error) => return Err(error),
@@ -78,15 +82,24 @@ impl Catalog {
         &self.manifest.chains
     }
 
-    /// Returns the ids of the keys that its segments need, oldest first.
+    /// Returns the ids of the keys that its segments and its manifest need, oldest first.
     pub fn key_ids(&self) -> Vec<&str> {
+        let parts = self.chains().iter().flat_map(|chain| &chain.parts);
         let mut ids = Vec::new();
-        for part in self.chains().iter().flat_map(|chain| &chain.parts) {
-            if !part.key_id.is_empty() && !ids.contains(&part.key_id.as_str()) {
-                ids.push(&part.key_id);
+        for id in parts.map(|part| &part.key_id).chain(&self.manifest_key_id) {
+            if !id.is_empty() && !ids.contains(&id.as_str()) {
+                ids.push(id);
             }
         }
         ids
+    }
+
+    /// Fails unless the file has all of those keys.
+    pub async fn check_keys(&self, keys: &KeyFile) -> Result<()> {
+        for id in self.key_ids() {
+            keys.find(id, "the backup").await?;
+        }
+        Ok(())
     }
 
     /// Fails if the storage has a backup of another namespace, whose chains retention would delete.
@@ -108,6 +121,7 @@ impl Catalog {
         }
         let (chains, expired) = (&mut self.manifest.chains, &self.manifest.expired_chain_ids);
         let mut advanced = Vec::new();
+        let listed = Vec::from_iter(older.chains.iter().map(|chain| chain.chain_id.clone()));
         for chain in older.chains {
             let id = chain.chain_id.clone();
             if !expired.contains(&id) && add_if_ahead(chains, chain) {
@@ -118,6 +132,12 @@ impl Catalog {
             chains.sort_by_key(|it| (it.failover_version, times::from_wire(it.start_time)));
         }
         self.has_older_writer = (chains.last()).is_some_and(|it| advanced.contains(&it.chain_id));
+        if self.has_older_writer {
+            // It deletes the objects of the chains that have expired, and leaves the log alone.
+            chains.retain(|it| {
+                listed.contains(&it.chain_id) || older.damaged.contains_key(&it.chain_id)
+            });
+        }
         for (id, cause) in older.damaged {
             if !expired.contains(&id) && chains.iter().all(|chain| chain.chain_id != id) {
                 self.damage.push(cause);

@@ -6,7 +6,9 @@ use std::ops::Range;
 pub use proto_failover::meridian::backup::v1::Manifest as Chain;
 use proto_failover::meridian::backup::v1::{Part, SegmentSpan};
 
-use crate::names::SegmentName;
+use proto_ids::Timestamp;
+
+use crate::{names::SegmentName, times};
 
 /// Beyond this many, the last span also covers the segments between its losses.
 const LOST_SPANS_MAX: usize = 100;
@@ -39,6 +41,17 @@ pub fn segments_of_base(chain: &Chain, index: usize) -> Range<u64> {
         base.map_or(end_segment(&chain.parts), |base| base.first_segment)
     };
     first_of(index)..first_of(index + 1)
+}
+
+/// Returns the parts without the bases that have no change before `until`.
+pub fn parts_until(chain: &Chain, until: Timestamp) -> Vec<Part> {
+    let mut later = (chain.bases.iter()).filter(|it| until <= times::from_wire(it.changes_after));
+    let end = later.next().map_or(u64::MAX, |base| base.first_segment);
+    let cut = |part: &Part| Part {
+        end_segment: part.end_segment.min(end),
+        ..part.clone()
+    };
+    chain.parts.iter().map(cut).collect()
 }
 
 /// Whether a segment from a base to the next is known to be lost.

@@ -40,13 +40,13 @@ pub(crate) fn barrier(name: &str) -> Bytes {
     wrap(name, ENCRYPTED, &[])
 }
 
-/// Returns the content, if the object is the one that was written under this name.
+/// Returns the content and the key that has encrypted it, if the object is the one that was written under this name.
 pub(crate) async fn open(
     name: &str,
     object: &[u8],
     keys: &KeyFile,
     content_bytes_max: usize,
-) -> Result<Bytes> {
+) -> Result<(Bytes, Option<Key>)> {
     let damaged = |cause: &str| ArchiveError::Damaged(format!("the object {name} {cause}"));
     let parts = object.strip_prefix(MAGIC).and_then(|rest| {
         let (version, rest) = rest.split_first_chunk::<4>()?;
@@ -62,11 +62,11 @@ pub(crate) async fn open(
         ));
     }
     let decrypted;
-    let mut decoder = GzDecoder::new(match u32::from_be_bytes(*version) {
-        PLAIN => body,
+    let (compressed, key) = match u32::from_be_bytes(*version) {
+        PLAIN => (body, None),
         ENCRYPTED => {
             decrypted = keys.decrypt(name, body).await?;
-            &decrypted
+            (&decrypted.0[..], Some(decrypted.1))
         }
         version => {
             return Err(ArchiveError::Invalid(format!(
@@ -74,12 +74,12 @@ pub(crate) async fn open(
                  versions up to {ENCRYPTED}. Use a newer release of Meridian"
             )));
         }
-    });
-    let mut content = Vec::new();
+    };
+    let (mut decoder, mut content) = (GzDecoder::new(compressed), Vec::new());
     while content.len() <= content_bytes_max {
         let mut chunk = (&mut decoder).take(CHUNK_BYTES as u64);
         match chunk.read_to_end(&mut content) {
-            Ok(0) => return Ok(content.into()),
+            Ok(0) => return Ok((content.into(), key)),
             Ok(_) => yield_now().await,
             Err(error) => return Err(damaged(&format!("cannot be decompressed: {error}"))),
         }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     async fn opened(name: &str, object: &[u8]) -> Result<Bytes> {
-        open(name, object, &KeyFile::new("", || None), 100).await
+        Ok(open(name, object, &KeyFile::new("", || None), 100).await?.0)
     }
 
     #[tokio::test]
@@ -145,13 +145,13 @@ mod tests {
         let object = seal("m", b"secret", Some(&key)).await.unwrap();
 
         std::fs::write(&file, format!("{new}\n{old}\n")).unwrap();
-        assert_eq!(open("m", &object, &keys, 100).await.unwrap(), "secret");
+        assert_eq!(open("m", &object, &keys, 100).await.unwrap().0, "secret");
         let renamed = wrap("n", ENCRYPTED, &object[44..]);
         let forged = open("n", &renamed, &keys, 100).await;
         assert!(matches!(forged, Err(ArchiveError::Damaged(_))));
 
         std::fs::write(&file, &new).unwrap();
-        let wrong = open("m", &object, &keys, 100).await;
+        let wrong = open("m", &object, &keys, 100).await.map(|opened| opened.0);
         for error in [wrong, opened("m", &object).await] {
             assert!(matches!(error, Err(ArchiveError::Invalid(text)) if text.contains(&key.id())));
         }

@@ -4,6 +4,7 @@ use std::pin::pin;
 
 use cluster_archive::{ArchiveError, Providers, canonical_uri};
 use futures::{StreamExt, stream};
+use proto_failover::meridian::backup::v1::Segment;
 
 use crate::{
     Result,
@@ -17,7 +18,7 @@ use crate::{
 /// The folders that a search opens, and how deep they may be below its URI.
 const FOLDERS_MAX: usize = 10_000;
 const DEPTH_MAX: usize = 4;
-/// This bounds the memory of a verification.
+/// A verification fetches this many concurrently, and decodes one at a time.
 const SEGMENTS_AT_ONCE: usize = 4;
 const CAUSES_MAX: usize = 100;
 
@@ -77,6 +78,7 @@ pub async fn find(providers: &Providers, uri: &str) -> Result<Found> {
 /// Reads the backup, and records which of its segments are missing now.
 pub async fn survey(objects: &Objects) -> Result<Catalog> {
     let mut catalog = Catalog::read(objects).await?;
+    catalog.check_keys(&objects.keys).await?;
     let mut sweep = Sweep::new(catalog.chains());
     while !sweep.is_done() {
         sweep.step(objects, &mut catalog.manifest.chains).await?;
@@ -100,15 +102,15 @@ pub async fn verify(
         let needed = needed_segments(chain);
         let names = (needed.clone()).filter_map(|number| segment_name(&id, &parts, number));
         let reads = stream::iter(names).map(|name| async move {
-            let records = objects.segment(&name).await.map(|it| it.records.len());
-            (name.number, records)
+            let object = objects.fetch::<Segment>(&name.runs()).await;
+            (name, object)
         });
         let (mut reads, mut damaged) = (pin!(reads.buffered(SEGMENTS_AT_ONCE)), Vec::new());
-        while let Some((number, records)) = reads.next().await {
-            match records {
-                Ok(records) => result.records += records as u64,
+        while let Some((name, object)) = reads.next().await {
+            match async { objects.decode_segment(&name, object?).await }.await {
+                Ok(segment) => result.records += segment.records.len() as u64,
                 Err(ArchiveError::Damaged(cause)) => {
-                    push_lost(&mut damaged, number..number + 1);
+                    push_lost(&mut damaged, name.number..name.number + 1);
                     result.causes.push(cause);
                     result.causes.truncate(CAUSES_MAX);
                 }

@@ -52,27 +52,32 @@ impl KeyFile {
         Ok(self.read().await?.into_iter().next())
     }
 
-    /// Reverses [`Key::encrypt`].
-    pub(crate) async fn decrypt(&self, name: &str, body: &[u8]) -> Result<Vec<u8>> {
-        let forged = || ArchiveError::Damaged(format!("the object {name} fails authentication"));
-        let (id, rest) = body.split_at_checked(ID_BYTES).ok_or_else(forged)?;
-        let (salt, ciphertext) = rest.split_at_checked(SALT_BYTES).ok_or_else(forged)?;
-        let (id, keys) = (hex(id), self.read().await?);
-        let Some(key) = keys.iter().find(|key| key.id() == id) else {
+    /// Returns the key with this id. `subject` says what needs it.
+    pub(crate) async fn find(&self, id: &str, subject: &str) -> Result<Key> {
+        let key = self.read().await?.into_iter().find(|key| key.id() == id);
+        key.ok_or_else(|| {
             let option = self.option;
             let cause = match (self.path)() {
                 None => format!("{option} is not set"),
                 Some(path) => format!("{} ({option}) does not have that key", path.display()),
             };
-            return Err(ArchiveError::Invalid(format!(
-                "the object {name} is encrypted with the key {id}, but {cause}"
-            )));
-        };
+            ArchiveError::Invalid(format!(
+                "{subject} is encrypted with the key {id}, but {cause}"
+            ))
+        })
+    }
+
+    /// Reverses [`Key::encrypt`], and returns the key too.
+    pub(crate) async fn decrypt(&self, name: &str, body: &[u8]) -> Result<(Vec<u8>, Key)> {
+        let forged = || ArchiveError::Damaged(format!("the object {name} fails authentication"));
+        let (id, rest) = body.split_at_checked(ID_BYTES).ok_or_else(forged)?;
+        let (salt, ciphertext) = rest.split_at_checked(SALT_BYTES).ok_or_else(forged)?;
+        let key = self.find(&hex(id), &format!("the object {name}")).await?;
         let mut data = ciphertext.to_vec();
         let opened = (key.derive(salt)?).open_in_place(nonce(), Aad::from(name), &mut data);
         let length = opened.map_err(|_| forged())?.len();
         data.truncate(length);
-        Ok(data)
+        Ok((data, key))
     }
 
     async fn read(&self) -> Result<Vec<Key>> {

@@ -12,7 +12,7 @@ use crate::{
     Result,
     chain::Chain,
     envelope,
-    keys::KeyFile,
+    keys::{Key, KeyFile},
     names::{self, SegmentName},
 };
 
@@ -91,9 +91,10 @@ impl Objects {
     /// Prepares the runs and the keys, which are to be stored in that order. An erasure that is
     /// interrupted then still finds its workflow in the keys.
     pub async fn seal_segment(&self, name: &SegmentName, segment: &Segment) -> Result<[Sealed; 2]> {
+        let key = self.keys.current().await?;
         Ok([
-            self.seal(name.runs(), segment).await?,
-            self.seal(name.keys(), &keys_of(segment)).await?,
+            seal(name.runs(), segment, key.as_ref()).await?,
+            seal(name.keys(), &keys_of(segment), key.as_ref()).await?,
         ])
     }
 
@@ -114,9 +115,27 @@ impl Objects {
         self.store.create(names::BARRIER, barrier).await.map(drop)
     }
 
+    /// Fails if the storage refuses to return a manifest.
+    pub async fn check_manifest(&self, number: u64) -> Result<()> {
+        self.fetch::<LogManifest>(&names::manifest(number))
+            .await
+            .map(drop)
+    }
+
     /// Reads a segment. Fails with `Damaged` if it is missing.
     pub async fn segment(&self, name: &SegmentName) -> Result<Segment> {
-        let segment: Segment = self.require(&name.runs()).await?;
+        self.decode_segment(name, self.fetch::<Segment>(&name.runs()).await?)
+            .await
+    }
+
+    /// The second half of [`Self::segment`], which needs far more memory than the first.
+    pub(crate) async fn decode_segment(
+        &self,
+        name: &SegmentName,
+        object: Option<Bytes>,
+    ) -> Result<Segment> {
+        let object = object.ok_or_else(|| missing(&name.runs()))?;
+        let (segment, _) = self.decode::<Segment>(&name.runs(), &object).await?;
         for record in &segment.records {
             let mut budget = DECODED_EVENT_BYTES_MAX;
             for batch in &record.batches {
@@ -148,14 +167,18 @@ impl Objects {
     /// Rewrites a segment without a workflow, and reads it back. Retention may have deleted either
     /// of its objects.
     pub async fn erase(&self, name: &SegmentName, workflow_id: &str) -> Result<()> {
-        if let Some(mut segment) = self.get::<Segment>(&name.runs()).await? {
+        // Each object keeps its key, because the manifest says which keys the backup needs.
+        let mut keys = self.open::<SegmentKeys>(&name.keys()).await;
+        if let Some((mut segment, key)) = self.open::<Segment>(&name.runs()).await? {
             (segment.records).retain(|record| record.workflow_id != workflow_id);
-            for object in self.seal_segment(name, &segment).await? {
-                self.replace(object).await?;
-            }
-        } else if let Some(mut keys) = self.get::<SegmentKeys>(&name.keys()).await? {
+            self.replace(seal(name.runs(), &segment, key.as_ref()).await?)
+                .await?;
+            keys = Ok(Some((keys_of(&segment), key)));
+        }
+        if let Some((mut keys, key)) = keys? {
             keys.runs.retain(|run| run.workflow_id != workflow_id);
-            self.replace(self.seal(name.keys(), &keys).await?).await?;
+            self.replace(seal(name.keys(), &keys, key.as_ref()).await?)
+                .await?;
         }
         let segment = self.get::<Segment>(&name.runs()).await?;
         let keys = [segment.as_ref().map(keys_of), self.get(&name.keys()).await?];
@@ -179,34 +202,52 @@ impl Objects {
     }
 
     pub(crate) async fn get<T: Content>(&self, name: &str) -> Result<Option<T>> {
-        // Data that does not compress grows a little.
-        let stored_bytes_max = T::BYTES_MAX + T::BYTES_MAX / 8;
-        let Some(object) = self.store.get(name, stored_bytes_max).await? else {
-            return Ok(None);
-        };
-        let content = envelope::open(name, &object, &self.keys, T::BYTES_MAX).await?;
-        let fits = T::message_type().allocated_bytes(&content, DECODED_BYTES_MAX);
-        let message = fits.and_then(|_| T::decode(content).ok());
-        message.map(Some).ok_or_else(|| undecodable(name))
+        Ok(self.open(name).await?.map(|(message, _)| message))
     }
 
-    pub(crate) async fn require<T: Content>(&self, name: &str) -> Result<T> {
-        let message = self.get(name).await?;
-        message.ok_or_else(|| ArchiveError::Damaged(format!("the object {name} is missing")))
+    /// Returns the key that has encrypted the object too.
+    pub(crate) async fn open<T: Content>(&self, name: &str) -> Result<Option<(T, Option<Key>)>> {
+        match self.fetch::<T>(name).await? {
+            Some(object) => self.decode(name, &object).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) async fn fetch<T: Content>(&self, name: &str) -> Result<Option<Bytes>> {
+        // Data that does not compress grows a little.
+        self.store.get(name, T::BYTES_MAX + T::BYTES_MAX / 8).await
+    }
+
+    async fn decode<T: Content>(&self, name: &str, object: &[u8]) -> Result<(T, Option<Key>)> {
+        let (content, key) = envelope::open(name, object, &self.keys, T::BYTES_MAX).await?;
+        let fits = T::message_type().allocated_bytes(&content, DECODED_BYTES_MAX);
+        let message = fits.and_then(|_| T::decode(content).ok());
+        Ok((message.ok_or_else(|| undecodable(name))?, key))
+    }
+
+    async fn require<T: Content>(&self, name: &str) -> Result<T> {
+        self.get(name).await?.ok_or_else(|| missing(name))
     }
 
     async fn seal(&self, name: String, message: &impl Message) -> Result<Sealed> {
-        let key = self.keys.current().await?;
-        Ok(Sealed {
-            bytes: envelope::seal(&name, &message.encode_to_vec(), key.as_ref()).await?,
-            key_id: key.map(|key| key.id()),
-            name,
-        })
+        seal(name, message, self.keys.current().await?.as_ref()).await
     }
 
     async fn replace(&self, object: Sealed) -> Result<()> {
         self.store.replace(&object.name, object.bytes).await
     }
+}
+
+async fn seal(name: String, message: &impl Message, key: Option<&Key>) -> Result<Sealed> {
+    Ok(Sealed {
+        bytes: envelope::seal(&name, &message.encode_to_vec(), key).await?,
+        key_id: key.map(Key::id),
+        name,
+    })
+}
+
+fn missing(name: &str) -> ArchiveError {
+    ArchiveError::Damaged(format!("the object {name} is missing"))
 }
 
 fn undecodable(name: &str) -> ArchiveError {

@@ -14,8 +14,6 @@ use crate::{
 /// A restore also reads the changes of this long after its time. A slow commit, or a host whose
 /// clock is behind, can put an earlier event among them.
 pub const READ_AHEAD: Duration = Duration::from_secs(30);
-/// How far a healthy backup is behind while it stores changes.
-const LAG_MAX: Duration = Duration::from_secs(30);
 
 /// The times that a backup can restore, inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +140,7 @@ impl Catalog {
         ends.fold(times::from_wire(chain.complete_time), Timestamp::min)
     }
 
-    /// A lost segment affects the restores from its base, and those from the base before that read
+    /// A lost segment affects the restores from its base, and those from earlier bases that read
     /// ahead into it.
     fn losses(&self, chain: &Chain) -> Vec<Gap> {
         let end_of = |index: usize| Some(times::from_wire(Some(chain.bases.get(index)?.end_time?)));
@@ -151,9 +149,11 @@ impl Catalog {
             if !has_loss(chain, index) {
                 continue;
             }
-            let earlier_end = end_of(index.saturating_sub(1)).unwrap_or_default();
-            let read_from = times::from_wire(base.start_time).minus(READ_AHEAD + LAG_MAX);
-            let after = millisecond_before(earlier_end).max(read_from);
+            let after = match base.changes_after {
+                Some(time) => times::from_wire(Some(time)).minus(READ_AHEAD),
+                None => millisecond_before(end_of(index.saturating_sub(1)).unwrap_or_default()),
+            };
+            let after = after.max(millisecond_before(end_of(0).unwrap_or_default()));
             let before = end_of(index + 1).unwrap_or(millisecond_after(self.end_of(chain)));
             match gaps.last_mut() {
                 Some(last) if after < last.before => last.before = before,
@@ -304,8 +304,8 @@ mod tests {
     fn a_lost_segment_withdraws_the_times_until_an_intact_base() {
         let confirmed = |lost: u64, bases: &[Option<i64>]| {
             let mut chain = chain(1, 5, bases, 900);
-            for (base, start) in chain.bases.iter_mut().zip([5, 295, 595]) {
-                base.start_time = times::to_wire(at(start));
+            for (base, start) in chain.bases.iter_mut().skip(1).zip([265, 565]) {
+                base.changes_after = times::to_wire(at(start));
             }
             chain.parts = vec![Part {
                 end_segment: 3,

@@ -61,7 +61,7 @@ fn refused(log: &Log, namespace: &Namespace, refusal: Refusal) -> Observation {
             "cluster {cluster} writes it under a later failover version than this cluster knows"
         ),
         Refusal::Contested => {
-            format!("cluster {cluster} has continued to write it since the forced failover")
+            format!("cluster {cluster} has continued to write it since the namespace moved here")
         }
     };
     let mut observation = Observation::of(log);

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::{
     changes,
-    log::{Covers, Log, is_agreed_since},
+    log::{Covers, Log},
     status::Observation,
 };
 use crate::{
@@ -137,7 +137,7 @@ impl Follower {
     }
 }
 
-/// After a forced failover, records that this database has stopped writing. The new active cluster
+/// After a move, records that this database has stopped writing. The new active cluster
 /// cannot otherwise tell that it is the real successor.
 async fn release(log: &mut Log, namespace: &Namespace) -> Result<()> {
     let version = namespace.failover_version;
@@ -146,7 +146,6 @@ async fn release(log: &mut Log, namespace: &Namespace) -> Result<()> {
     };
     let is_due = head.version < version
         && head.released_to != Some(version)
-        && !is_agreed_since(namespace, head.version)
         && (cursor::position(log.cursor(), head.version).tokens).contains(&head.token);
     if !is_due {
         return Ok(());

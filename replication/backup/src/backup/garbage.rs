@@ -33,7 +33,8 @@ pub(super) struct Garbage {
 
 #[derive(PartialEq, Eq)]
 struct Expired {
-    first_kept_segment: u64,
+    /// With the id of its chain.
+    first_kept_segments: Vec<(String, u64)>,
     last_chain_id: Option<String>,
 }
 
@@ -68,11 +69,13 @@ impl Garbage {
     }
 
     fn begin_if_due(&mut self, manifest: &LogManifest) {
-        let Some(chain) = manifest.chains.last().filter(|it| !it.bases.is_empty()) else {
+        if manifest.chains.last().is_none_or(|it| it.bases.is_empty()) {
             return;
-        };
+        }
+        let chains = manifest.chains.iter();
+        let first_kept = chains.map(|it| (it.chain_id.clone(), needed_segments(it).start));
         let expired = Expired {
-            first_kept_segment: needed_segments(chain).start,
+            first_kept_segments: first_kept.filter(|(_, first)| 0 < *first).collect(),
             last_chain_id: manifest.expired_chain_ids.last().cloned(),
         };
         let is_recent = |(at, last): &(Instant, Expired)| {
@@ -87,11 +90,10 @@ impl Garbage {
                 ..NameRange::all(names::LOG.to_owned())
             });
         }
-        if 0 < expired.first_kept_segment {
-            let before = names::segments_from(&chain.chain_id, expired.first_kept_segment);
+        for (id, first_kept) in &expired.first_kept_segments {
             self.ranges.push(NameRange {
-                before: Some(before),
-                ..NameRange::all(format!("{}/", chain.chain_id))
+                before: Some(names::segments_from(id, *first_kept)),
+                ..NameRange::all(format!("{id}/"))
             });
         }
         for id in &manifest.expired_chain_ids {

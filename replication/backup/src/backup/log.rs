@@ -1,6 +1,6 @@
 //! One host's access to a backup's log: it reads the head, asks for admission, and appends.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use cluster_archive::{Created, canonical_uri};
 use namespaces::Namespace;
@@ -12,7 +12,7 @@ use replication_backup_log::{
     admission::{Admission, Candidate, Head, Relation, Token, admit},
     times,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::changes;
 use crate::{
@@ -26,6 +26,12 @@ use crate::{
 const BUSY_WRITER_WITHIN: Duration = Duration::from_secs(15);
 /// The same after an idle one.
 const IDLE_WRITER_WITHIN: Duration = Duration::from_secs(60);
+/// While a round is delayed, the head is repeated this long before it would be overdue.
+const REPEAT_MARGIN: Duration = Duration::from_secs(7);
+/// A shorter round is not delayed.
+const DELAYED_AFTER: Duration = Duration::from_secs(2);
+/// After a move that was not forced, the previous writer has this long to finish its round.
+const HANDED_OVER_WITHIN: Duration = Duration::from_secs(30);
 /// Old manifests are deleted, which frees their numbers. A host that has not seen the head for this
 /// long therefore lists the log before it appends.
 const HEAD_TRUSTED_FOR: Duration = Duration::from_secs(120);
@@ -153,7 +159,14 @@ impl Log {
             admission = admit(head, &position, candidate);
         }
         let is_admitted = matches!(admission, Admission::Admit(_));
-        if let (Some(head), None, false) = (head, position.first_seen, is_admitted) {
+        let is_handing_over = head.is_some_and(|head| {
+            let moved = cursor::end_of_version(namespace, head.version.get());
+            is_agreed_since(namespace, head.version)
+                && moved.is_some_and(|moved| self.deps.now().since(moved) < HANDED_OVER_WITHIN)
+        });
+        if let (Some(head), None, false) =
+            (head, position.first_seen, is_admitted || is_handing_over)
+        {
             let sighting = Sighting {
                 failover_version: version.get(),
                 token: head.token.0,
@@ -222,6 +235,44 @@ impl Log {
         self.finish_append().await
     }
 
+    /// Runs `work`, and repeats the head if it takes long or fails. Another database would otherwise
+    /// take a writer with a slow upload for one that has stopped.
+    pub async fn keep_alive<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut work = pin!(work);
+        loop {
+            let wait = self.repeat_due_in().max(DELAYED_AFTER);
+            match timeout(wait, &mut work).await {
+                Ok(Err(error)) if self.repeat_due_in().is_zero() => {
+                    return self.repeat_head().await.and(Err(error));
+                }
+                Ok(done) => return done,
+                Err(_) => {
+                    if let Err(error) = self.repeat_head().await {
+                        // `work` can be repeated after an error, but not after it was dropped.
+                        return work.await.and(Err(error));
+                    }
+                }
+            }
+        }
+    }
+
+    fn repeat_due_in(&self) -> Duration {
+        let within = if self.catalog.manifest.is_idle {
+            IDLE_WRITER_WITHIN
+        } else {
+            BUSY_WRITER_WITHIN
+        };
+        (within - REPEAT_MARGIN).saturating_sub(self.age())
+    }
+
+    async fn repeat_head(&mut self) -> Result<()> {
+        let manifest = LogManifest {
+            is_idle: false,
+            ..self.catalog.manifest.clone()
+        };
+        self.append(manifest, Covers::NoNewChanges).await
+    }
+
     /// Retries the manifest of a failed [`Self::append`], if there is one.
     pub async fn finish_append(&mut self) -> Result<()> {
         let Some(number) = self.unsent.as_ref().map(|it| it.manifest.number) else {
@@ -269,8 +320,8 @@ impl Log {
             Some(chain) if chain.cluster == self.deps.clusters.current_name().as_str() => {
                 Relation::SameCluster
             }
-            Some(chain) if is_agreed_since(namespace, chain.failover_version.into()) => {
-                Relation::AgreedMove
+            Some(chain) if is_witnessed_since(namespace, chain.failover_version.into()) => {
+                Relation::AutomaticFailover
             }
             _ => Relation::OtherCluster,
         }
@@ -297,12 +348,15 @@ pub(super) fn is_lossless_since(namespace: &Namespace, version: FailoverVersion)
     namespace.rewind_version <= version || namespace.is_fenced(version)
 }
 
-/// Whether no isolated copy of a database could have made the moves since `version`. A copy of a
-/// synchronous standby can take over without loss, but a namespace keeps its automatic failover only
-/// if the witness agrees.
-pub(super) fn is_agreed_since(namespace: &Namespace, version: FailoverVersion) -> bool {
-    namespace.rewind_version <= version
-        || namespace.is_fenced(version) && namespace.automatic_policy().is_some()
+/// Whether no move since `version` was forced.
+fn is_agreed_since(namespace: &Namespace, version: FailoverVersion) -> bool {
+    namespace.rewind_version <= version || is_witnessed_since(namespace, version)
+}
+
+/// An operator can force a failover without loss too, but a namespace keeps its automatic failover
+/// only if the witness agrees.
+fn is_witnessed_since(namespace: &Namespace, version: FailoverVersion) -> bool {
+    namespace.is_fenced(version) && namespace.automatic_policy().is_some()
 }
 
 fn log_ids(positions: &[ChangeLogPosition]) -> Vec<u64> {

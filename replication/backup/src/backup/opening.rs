@@ -16,6 +16,7 @@ use super::{
     changes,
     follower::CLOCK_MARGIN,
     log::{Log, is_lossless_since},
+    retention,
 };
 use crate::{
     cursor,
@@ -43,6 +44,7 @@ pub(super) fn open(log: &Log, namespace: &Namespace, ground: Ground) -> Result<O
         chain.positions.clear();
     }
     let now = log.deps.now();
+    retention::keep_unknown_for_a_day(&mut manifest, now);
     match ground {
         Ground::Resume | Ground::TakeOver => {
             if let Some(last) = manifest.chains.last()

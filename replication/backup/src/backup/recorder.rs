@@ -103,7 +103,7 @@ impl Recorder {
         }
         self.chain.bases.push(Base {
             first_segment: end_segment(&self.chain.parts),
-            start_time: times::to_wire(self.deps.now()),
+            changes_after: self.chain.complete_time,
             ..Base::default()
         });
         self.chain.scan = Some(ScanPosition::default());
@@ -135,6 +135,8 @@ impl Recorder {
         if !namespace.is_deleted() && self.settings_version != version {
             self.settings_version = version;
             self.buffer.settings = Some(namespace.copied_settings());
+            // A restore reads them before it responds, so they must not share a large segment.
+            self.seal().await?;
         }
         let unread_age = self.store_changes(&polled, &mut round).await?;
         self.overlaps &= round.has_more || round.error.is_some();

@@ -45,7 +45,11 @@ impl Observation {
         let newest = &gaps[gaps.len().saturating_sub(GAPS_MAX)..];
         let mut parts = catalog.chains().iter().flat_map(|chain| &chain.parts);
         let mut warnings = catalog.damage.clone();
-        warnings.extend(catalog.manifest.shorter_retention.map(|shorter| {
+        let shorter = catalog
+            .manifest
+            .retention
+            .and(catalog.manifest.shorter_retention);
+        warnings.extend(shorter.map(|shorter| {
             let from = times::text(times::from_wire(shorter.from_time));
             format!("its shorter retention takes effect at {from}")
         }));
@@ -62,6 +66,16 @@ impl Observation {
             error: None,
             has_more: false,
         }
+    }
+
+    /// Reports no times, if this host could not restore them with its keys.
+    pub async fn of_missing_key(log: &Log) -> Option<Self> {
+        let error = log.catalog.check_keys(&log.objects.keys).await.err()?;
+        Some(Self {
+            status: BackupStatus::default(),
+            error: Some(error.into()),
+            has_more: false,
+        })
     }
 }
 

@@ -10,7 +10,6 @@ use cluster_archive::StorageLimitation;
 use namespaces::{Backup, Namespace};
 use proto_failover::meridian::backup::v1::{BackupRequests, LogManifest};
 use proto_ids::{FormatLevel, Timestamp};
-use proto_messages::time::duration_to_proto;
 use replication_backup_log::{Sweep, chain::Chain, times};
 use tokio::time::Instant;
 
@@ -22,13 +21,9 @@ use super::{
     recorder::Recorder,
     retention,
     status::Observation,
+    witness,
 };
-use crate::{
-    error::{Error, Result},
-    record::Record,
-    scan,
-    settings::{BASE_INTERVAL, KEY_FILE},
-};
+use crate::{error::Result, record::Record, scan, settings::BASE_INTERVAL};
 
 /// Without changes, the first round after this time appends a manifest.
 const IDLE_APPEND_AFTER: Duration = Duration::from_secs(52);
@@ -40,6 +35,8 @@ const BUSY_SWEEP_PAUSE: Duration = Duration::from_secs(60);
 /// Otherwise, for each listing that a sweep takes.
 const IDLE_SWEEP_PAUSE: Duration = Duration::from_secs(240);
 const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// An idle writer tests this often that it can still read the storage, and a busy one with each sweep.
+const IDLE_READ_EVERY: Duration = Duration::from_secs(3_600);
 const LISTINGS_PER_ROUND: usize = 2;
 
 pub(super) struct Writer {
@@ -53,6 +50,7 @@ pub(super) struct Writer {
     sweep: Sweep,
     /// When the last sweep ended, and whether the backup has changed since.
     swept: Option<(Instant, bool)>,
+    read_at: Instant,
     garbage: Garbage,
 }
 
@@ -66,6 +64,7 @@ impl Writer {
             has_barrier: false,
             busy_until: log.deps.now().plus(BUSY_FOR),
             swept: None,
+            read_at: Instant::now(),
             garbage: Garbage::default(),
         }
     }
@@ -85,10 +84,12 @@ impl Writer {
     ) -> Result<Observation> {
         log.finish_append().await?;
         let asked = requests.value.clone();
-        let is_immediate = asked.immediate_retention == Some(duration_to_proto(backup.retention));
+        let is_immediate = asked.immediate_retention_version == Some(namespace.config_version);
         let now = log.deps.now();
         let kept = retention::apply(&mut self.manifest, backup.retention, is_immediate, now);
-        self.check_format(log, namespace).await?;
+        self.manifest.has_lost_witness =
+            namespace.automatic_policy().is_some() && witness::is_lost(&log.deps).await?;
+        self.choose_format(log, namespace).await?;
         if !self.has_claimed {
             log.append(self.draft(), Covers::Positions(&self.recorder.positions))
                 .await?;
@@ -97,11 +98,14 @@ impl Writer {
         let interval =
             (log.deps.settings).get_for_namespace(&BASE_INTERVAL, namespace.name.as_str());
         let needs_base = retention::needs_base(&self.recorder.chain, interval.min(kept / 2), now);
-        if (needs_base || asked.wants_base) && !namespace.is_deleted() {
-            self.recorder.begin_base().await?;
-        }
-        let round = self.recorder.round(namespace, &log.cursor().positions);
-        let round = round.await?;
+        let stored = log.cursor().positions.clone();
+        let record = async {
+            if (needs_base || asked.wants_base) && !namespace.is_deleted() {
+                self.recorder.begin_base().await?;
+            }
+            self.recorder.round(namespace, &stored).await
+        };
+        let round = log.keep_alive(record).await?;
         if round.has_lost_changes {
             return self.restart(log, namespace);
         }
@@ -112,14 +116,18 @@ impl Writer {
         );
         let mut warnings = Vec::new();
         if let Err(error) = self.sweep(log).await {
-            warnings.push(format!("cannot check that its objects exist: {error}"));
+            warnings.push(format!(
+                "cannot check that its objects exist and can be read: {error}"
+            ));
         }
         let deleted = namespace.deletion.map(|deletion| deletion.since);
         let wanted = deleted.unwrap_or(times::from_wire(asked.wanted_time));
         self.append_if_due(log, wanted).await?;
 
         requests.value = BackupRequests {
-            immediate_retention: asked.immediate_retention.filter(|_| !is_immediate),
+            // This host may not know the setting yet.
+            immediate_retention_version: (asked.immediate_retention_version)
+                .filter(|version| namespace.config_version < *version),
             succeed_after: None,
             wants_base: false,
             ..asked
@@ -150,14 +158,8 @@ impl Writer {
         })
     }
 
-    async fn check_format(&mut self, log: &Log, namespace: &Namespace) -> Result<()> {
+    async fn choose_format(&mut self, log: &Log, namespace: &Namespace) -> Result<()> {
         let is_encrypted = log.objects.keys.current_id().await?.is_some();
-        if !is_encrypted && !log.catalog.key_ids().is_empty() {
-            return Err(Error::Refused(format!(
-                "the backup is encrypted, but {} is no longer set. Set it, or back up to a new URI",
-                KEY_FILE.name()
-            )));
-        }
         let clusters = &log.deps.clusters;
         self.manifest.is_exclusive |=
             is_encrypted || clusters.all_meridian_at(namespace, FormatLevel::V7);
@@ -197,7 +199,15 @@ impl Writer {
         match self.swept {
             Some((at, true)) if at.elapsed() < BUSY_SWEEP_PAUSE => return Ok(()),
             Some((at, false)) if at.elapsed() < idle_pause => return Ok(()),
-            Some(_) => (self.sweep, self.swept) = (Sweep::new(&chains), None),
+            Some((_, has_changed)) => {
+                if has_changed || IDLE_READ_EVERY <= self.read_at.elapsed() {
+                    log.objects
+                        .check_manifest(log.catalog.manifest.number)
+                        .await?;
+                    self.read_at = Instant::now();
+                }
+                (self.sweep, self.swept) = (Sweep::new(&chains), None);
+            }
             None => {}
         }
         for _ in 0..LISTINGS_PER_ROUND {

@@ -12,7 +12,7 @@ use proto_ids::Timestamp;
 use proto_replication::meridian::replication::v1::{CopiedSettings, IncompleteRun};
 use replication_backup_log::{
     Catalog, Gap, Objects, READ_AHEAD, Restorable,
-    chain::{Chain, segment_name},
+    chain::{Chain, parts_until, segment_name},
     times,
 };
 
@@ -136,13 +136,14 @@ impl Plan {
         })?;
         let base_end = times::from_wire(base.end_time);
         let settings = read_settings(&objects, chain, base, time, &mut warnings).await?;
+        let until = time.max(base_end).plus(READ_AHEAD);
         let mut progress = CopyProgress {
             segments: Some(SegmentRange {
                 chain_id: chain.chain_id.clone(),
-                parts: chain.parts.clone(),
+                parts: parts_until(chain, until),
                 first_segment: base.first_segment,
                 next_segment: base.first_segment,
-                until: times::to_wire(time.max(base_end).plus(READ_AHEAD)),
+                until: times::to_wire(until),
             }),
             warnings,
             ..start_with(options)

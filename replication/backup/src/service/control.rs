@@ -7,7 +7,6 @@ use namespaces::{BACKUP_STATUS_COLLECTION, Namespace};
 use proto_failover::meridian::backup::v1::{
     BackupControl, BackupRequests, BackupStatus, ControlBackupResponse, PrepareBackupResponse,
 };
-use proto_messages::time::duration_to_proto;
 use replication_backup_log::{Catalog, times};
 use tokio::time::{Instant, sleep};
 
@@ -20,9 +19,7 @@ use crate::{
 };
 
 /// Longer than a writer waits after a restart, and than an idle one takes to append.
-const DONE_WITHIN: Duration = Duration::from_secs(70);
-/// A writer that has appended within this time may still be running.
-const RUNNING_WITHIN: Duration = Duration::from_secs(75);
+const DONE_WITHIN: Duration = Duration::from_secs(80);
 
 /// Returns the URI at which the namespace is backed up, or was last.
 pub(super) async fn last_uri(deps: &BackupDeps, name: &str) -> Result<String> {
@@ -48,12 +45,15 @@ pub(super) async fn prepare(
     let limitations = deps.archives.prepare_backup(uri, &in_use).await?;
     let catalog = Catalog::read(&objects).await?;
     catalog.check_owner(&namespace.id)?;
+    // A new URI has none, and release 0.6.0 records it only in the status.
+    let last = Record::<BackupStatus>::load(deps, BACKUP_STATUS_COLLECTION, &namespace.id);
     Ok(PrepareBackupResponse {
         uri: canonical_uri(uri),
-        retention: catalog.manifest.retention,
+        retention: catalog.manifest.retention.or(last.await?.value.retention),
         earliest_time: (catalog.confirmed()).and_then(|range| times::to_wire(range.earliest)),
         warnings: limitations.iter().map(ToString::to_string).collect(),
         is_encrypted,
+        shorter_retention: catalog.manifest.shorter_retention,
     })
 }
 
@@ -82,41 +82,26 @@ pub(super) async fn run(
         )));
     }
     let read = || in_storage_time(async { Ok(Catalog::read(&objects).await?) });
-    let (status, catalog) = (requests::status(deps, &namespace).await?, read().await?);
-    match control {
-        BackupControl::Succeed | BackupControl::Displace if !status.needs_successor => {
-            return Ok(response(catalog, true));
-        }
+    let status = requests::status(deps, &namespace).await?;
+    let request = match control {
         BackupControl::Succeed | BackupControl::Displace => {
+            // A cluster that is not refused yet may still be waiting for the decision.
+            match requests::reach(deps, &objects, &namespace, deps.now(), DONE_WITHIN).await {
+                Ok(catalog) => return Ok(response(catalog, true)),
+                Err(_) if requests::status(deps, &namespace).await?.needs_successor => {}
+                Err(error) => return Err(error),
+            }
+            let catalog = read().await?;
             if control == BackupControl::Succeed {
                 check_stopped(deps, &catalog)?;
             }
-            let number = Some(catalog.newest_number);
-            let is_open = |it: &BackupRequests| it.succeed_after.is_some();
-            ask(deps, &namespace, |it| it.succeed_after = number, is_open).await?;
+            Request::Succeed(catalog.newest_number)
         }
         _ if status.needs_successor => return Err(Error::Refused(status.error)),
-        BackupControl::Expire => {
-            let retention = Some(duration_to_proto(backup.retention));
-            let is_open = |it: &BackupRequests| it.immediate_retention.is_some();
-            ask(
-                deps,
-                &namespace,
-                |it| it.immediate_retention = retention,
-                is_open,
-            )
-            .await?;
-        }
-        _ => {
-            ask(
-                deps,
-                &namespace,
-                |it| it.wants_base = true,
-                |it| it.wants_base,
-            )
-            .await?
-        }
-    }
+        BackupControl::Expire => Request::Expire(namespace.config_version),
+        _ => Request::Base,
+    };
+    ask(deps, &namespace, request).await?;
     Ok(response(read().await?, false))
 }
 
@@ -125,8 +110,8 @@ fn check_stopped(deps: &BackupDeps, catalog: &Catalog) -> Result<()> {
     let Some(chain) = catalog.chains().last() else {
         return Ok(());
     };
-    let written = cursor::latest_activity(chain).max(times::from_wire(catalog.manifest.write_time));
-    if RUNNING_WITHIN <= deps.now().since(written) {
+    let written = cursor::last_written(catalog);
+    if cursor::RUNNING_WITHIN <= deps.now().since(written) {
         return Ok(());
     }
     Err(Error::Refused(format!(
@@ -138,24 +123,53 @@ fn check_stopped(deps: &BackupDeps, catalog: &Catalog) -> Result<()> {
     )))
 }
 
-/// Stores a request, and waits until the writer has cleared it.
-async fn ask(
-    deps: &BackupDeps,
-    namespace: &Namespace,
-    set: impl Fn(&mut BackupRequests),
-    is_open: impl Fn(&BackupRequests) -> bool,
-) -> Result<()> {
-    let uri = requests::uri_of(namespace).unwrap_or_default();
-    requests::update(deps, &namespace.id, &uri, set).await?;
+#[derive(Clone, Copy)]
+enum Request {
+    /// With the number of the newest manifest.
+    Succeed(u64),
+    /// With the version of the namespace's configuration.
+    Expire(i64),
+    Base,
+}
+
+impl Request {
+    fn set(self, requests: &mut BackupRequests, is_open: bool) {
+        match self {
+            Self::Succeed(number) => requests.succeed_after = is_open.then_some(number),
+            Self::Expire(version) => {
+                requests.immediate_retention_version = is_open.then_some(version);
+            }
+            Self::Base => requests.wants_base = is_open,
+        }
+    }
+
+    fn is_open(self, requests: &BackupRequests) -> bool {
+        match self {
+            Self::Succeed(_) => requests.succeed_after.is_some(),
+            Self::Expire(_) => requests.immediate_retention_version.is_some(),
+            Self::Base => requests.wants_base,
+        }
+    }
+}
+
+/// Stores a request, and waits until the writer has cleared it. A command that fails must not take
+/// effect much later, so it withdraws the request.
+async fn ask(deps: &BackupDeps, namespace: &Namespace, request: Request) -> Result<()> {
+    let (id, uri) = (
+        &namespace.id,
+        requests::uri_of(namespace).unwrap_or_default(),
+    );
+    requests::update(deps, id, &uri, |it| request.set(it, true)).await?;
     let began = Instant::now();
     while began.elapsed() < DONE_WITHIN {
         sleep(POLL_EVERY).await;
-        if !is_open(&requests::load(deps, &namespace.id, &uri).await?.value) {
+        if !request.is_open(&requests::load(deps, id, &uri).await?.value) {
             return Ok(());
         }
     }
+    requests::update(deps, id, &uri, |it| request.set(it, false)).await?;
     Err(Error::Unavailable(format!(
-        "the request is stored, but the backup of namespace {} has not carried it out yet; see \
+        "the backup of namespace {} has not carried the request out, so it is withdrawn; see \
          `meridian status`",
         namespace.name
     )))

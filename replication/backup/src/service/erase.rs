@@ -3,7 +3,10 @@
 //! Each segment is rewritten under its name, so no manifest changes, and the backup's writer is not
 //! disturbed. An erasure that is interrupted can be repeated.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use cluster_archive::{ArchiveError, canonical_uri};
 use futures::future::try_join_all;
@@ -16,6 +19,7 @@ use replication_backup_log::{
     chain::Chain,
     names::{self, SegmentName},
 };
+use tokio::time::sleep;
 
 use crate::{
     cursor,
@@ -42,7 +46,9 @@ pub(super) async fn erase(
     let catalog = Catalog::read(&objects).await?;
     let chain = catalog.chains().last();
     let chain = chain.ok_or_else(|| Error::Refused(format!("there is no backup at {uri}")))?;
-    check_cluster(deps, chain)?;
+    if !cursor::is_last_writer(deps, &catalog, &canonical_uri(uri)).await? {
+        check_stopped(deps, &objects, &catalog, chain).await?;
+    }
     let namespace_id = NamespaceId::new(&chain.namespace_id);
     let original = deps.registry.resolve_id(&namespace_id).await?;
     let running_at = original.as_deref().and_then(requests::uri_of);
@@ -52,19 +58,39 @@ pub(super) async fn erase(
             .as_ref()
             .is_none_or(|it| *it == canonical_uri(uri))
     });
-    if let Some(original) = original.as_ref().filter(|_| running_at.is_some()) {
-        // Until then, a segment with the workflow may still be in flight.
-        requests::reach(deps, &objects, original, deps.now(), CATCH_UP_WITHIN).await?;
-    }
     let mut erasure = Erasure::default();
-    let segments = search(&objects, &catalog, workflow_id, &mut erasure, report).await?;
-    if let Some(original) = original.filter(|namespace| !namespace.is_deleted()) {
-        check_deleted(deps, &original, workflow_id, &erasure.run_ids).await?;
+    let mut segments = BTreeMap::new();
+    // A run can be removed between a search and the check, so the last search must find no new run.
+    loop {
+        if let Some(original) = original.as_ref().filter(|_| running_at.is_some()) {
+            // Until then, a segment with the workflow may still be in flight.
+            requests::reach(deps, &objects, original, deps.now(), CATCH_UP_WITHIN).await?;
+        }
+        let known = erasure.run_ids.len();
+        search(
+            &objects,
+            &catalog,
+            workflow_id,
+            &mut segments,
+            &mut erasure,
+            report,
+        )
+        .await?;
+        match original
+            .as_ref()
+            .filter(|namespace| !namespace.is_deleted())
+        {
+            Some(original) if known < erasure.run_ids.len() => {
+                check_deleted(deps, original, workflow_id, &erasure.run_ids).await?;
+            }
+            _ => break,
+        }
     }
+    objects.store.delete_partial_files().await?;
 
     let mut lease = ErasureLease::new(&objects, deps.random_id());
     let rewrite = async {
-        for name in &segments {
+        for (name, _) in segments.iter().filter(|(_, has_workflow)| **has_workflow) {
             lease.hold(deps.now()).await?;
             remove_from(&objects, name, workflow_id).await?;
             erasure.segments_rewritten += 1;
@@ -81,20 +107,39 @@ pub(super) async fn erase(
     Ok(erasure)
 }
 
-/// Only the writer's cluster knows for sure which runs exist.
-fn check_cluster(deps: &BackupDeps, chain: &Chain) -> Result<()> {
-    let latest = cursor::latest_activity(chain);
-    if chain.cluster == deps.clusters.current_name().as_str()
-        || STOPPED_AFTER <= deps.now().since(latest)
-    {
+/// Only the writer's database knows for sure which runs exist.
+async fn check_stopped(
+    deps: &BackupDeps,
+    objects: &Objects,
+    catalog: &Catalog,
+    chain: &Chain,
+) -> Result<()> {
+    let silence = deps.now().since(cursor::last_written(catalog));
+    if STOPPED_AFTER <= silence {
         return Ok(());
     }
-    Err(Error::Refused(format!(
-        "cluster {} writes this backup, so point --address at it. Another cluster can erase only \
-         from a backup that has stopped for {} minutes",
-        chain.cluster,
-        STOPPED_AFTER.as_secs() / 60
-    )))
+    let (cluster, minutes) = (&chain.cluster, STOPPED_AFTER.as_secs() / 60);
+    let is_here = cluster == deps.clusters.current_name().as_str();
+    let id = NamespaceId::new(&chain.namespace_id);
+    if is_here && deps.registry.resolve_id(&id).await?.is_none() {
+        // A namespace is removed with its cursor, and then no writer of it is left.
+        sleep(cursor::RUNNING_WITHIN.saturating_sub(silence)).await;
+        if Catalog::read(objects).await?.newest_number == catalog.newest_number {
+            return Ok(());
+        }
+    }
+    Err(Error::Refused(if is_here {
+        format!(
+            "this database has no record of writing this backup, so another one of cluster \
+             {cluster} may write it. It can erase only from a backup that has stopped for \
+             {minutes} minutes"
+        )
+    } else {
+        format!(
+            "cluster {cluster} writes this backup, so point --address at it. Another cluster can \
+             erase only from a backup that has stopped for {minutes} minutes"
+        )
+    }))
 }
 
 /// It does not depend on this erasure, so that a repeated one reports the same.
@@ -106,37 +151,36 @@ async fn earlier_versions(objects: &Objects) -> EarlierVersions {
     }
 }
 
-/// Returns the segments that have the workflow, and notes its runs.
+/// Adds the new segments to `searched`, with whether they have the workflow, and notes its runs.
 async fn search(
     objects: &Objects,
     catalog: &Catalog,
     workflow_id: &str,
+    searched: &mut BTreeMap<SegmentName, bool>,
     erasure: &mut Erasure,
     report: Report<'_>,
-) -> Result<Vec<SegmentName>> {
-    let mut found = Vec::new();
-    let mut run_ids = BTreeSet::new();
+) -> Result<()> {
+    let mut run_ids = BTreeSet::from_iter(erasure.run_ids.clone());
     // The folders include those of chains that no manifest names any more.
     let mut chain_ids = BTreeSet::from_iter(objects.store.folders(usize::MAX).await?);
     chain_ids.extend(catalog.chains().iter().map(|chain| chain.chain_id.clone()));
     for chain_id in chain_ids.iter().filter(|id| names::is_id(id)) {
-        let names = Vec::from_iter(objects.list_segments(chain_id).await?);
+        let mut names = Vec::from_iter(objects.list_segments(chain_id).await?);
+        names.retain(|name| !searched.contains_key(name));
         for names in names.chunks(SEARCHES_AT_ONCE) {
             let keys =
                 try_join_all(names.iter().map(|name| objects.keys_unless_deleted(name))).await?;
             for (name, mut runs) in names.iter().zip(keys) {
                 runs.retain(|run| run.workflow_id == workflow_id);
-                if !runs.is_empty() {
-                    found.push(name.clone());
-                    run_ids.extend(runs.into_iter().map(|run| run.run_id));
-                }
+                searched.insert(name.clone(), !runs.is_empty());
+                run_ids.extend(runs.into_iter().map(|run| run.run_id));
             }
             erasure.segments_searched += names.len() as i64;
             report(erasure);
         }
     }
     erasure.run_ids = run_ids.into_iter().collect();
-    Ok(found)
+    Ok(())
 }
 
 /// A run that still exists would return with its next change, or with the next base.

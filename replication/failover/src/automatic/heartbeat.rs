@@ -14,14 +14,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{deps::AutomaticDeps, member::Member};
 
-const COLLECTION: &str = "witness-heartbeat";
-const KEY: &str = "own";
-
 /// The next attempt goes to another member of the witness, and follows a concurrent heartbeat.
 const STATUS_ATTEMPTS: usize = 3;
 const RECHECK_TIMEOUT: Duration = Duration::from_millis(500);
-/// An older heartbeat shows that no controller works, and its session may end before one does.
-const AGE_SECONDS_MAX: u64 = 5;
 
 /// One read of the witness, and what it says about this cluster.
 pub(super) struct Reading {
@@ -152,12 +147,12 @@ impl Reading {
 
     /// Whether this cluster's heartbeat shows that its controller works.
     pub fn is_recent(&self, own: &Heartbeat) -> bool {
-        own.time.abs_diff(self.taken_at_seconds) <= AGE_SECONDS_MAX
+        own.time.abs_diff(self.taken_at_seconds) <= StoredHeartbeat::AGE_SECONDS_MAX
     }
 
     /// The same for a peer's heartbeat. Its time is of another clock, so only a change of it counts.
     pub fn is_advancing(&self, peer: &Heartbeat) -> bool {
-        self.sighting(peer).time.abs_diff(self.taken_at_seconds) <= AGE_SECONDS_MAX
+        self.sighting(peer).time.abs_diff(self.taken_at_seconds) <= StoredHeartbeat::AGE_SECONDS_MAX
     }
 
     fn sighting(&self, peer: &Heartbeat) -> PeerSighting {
@@ -281,7 +276,10 @@ impl HeartbeatKeys {
 
 impl OwnRecord {
     async fn read(deps: &AutomaticDeps) -> Result<Self, StoreError> {
-        let bytes = deps.records.record_get(COLLECTION, KEY).await?;
+        let bytes = deps
+            .records
+            .record_get(StoredHeartbeat::COLLECTION, StoredHeartbeat::KEY)
+            .await?;
         let here = deps.cluster.clusters.current();
         let stored = bytes
             .as_ref()
@@ -296,7 +294,12 @@ impl OwnRecord {
         next: &StoredHeartbeat,
     ) -> Result<(), ReadingError> {
         let value = serde_json::to_vec(next).map_err(WitnessError::from)?;
-        let set = (deps.records).record_set(COLLECTION, KEY, self.bytes.as_deref(), value.into());
+        let set = (deps.records).record_set(
+            StoredHeartbeat::COLLECTION,
+            StoredHeartbeat::KEY,
+            self.bytes.as_deref(),
+            value.into(),
+        );
         Ok(set.await?)
     }
 }

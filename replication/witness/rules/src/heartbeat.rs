@@ -44,6 +44,15 @@ pub struct StoredHeartbeat {
     pub peers: BTreeMap<String, PeerSighting>,
 }
 
+impl StoredHeartbeat {
+    /// Its collection in the record store.
+    pub const COLLECTION: &str = "witness-heartbeat";
+    /// Its key there.
+    pub const KEY: &str = "own";
+    /// An older heartbeat shows that no controller works, and its session may end before one does.
+    pub const AGE_SECONDS_MAX: u64 = 5;
+}
+
 /// The last change of a peer's heartbeat that this cluster has seen.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct PeerSighting {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cluster_runtime::network::SystemNetwork;
 use futures::future::try_join_all;
 use http::Request;
-use schema_http::{Proxies, RESPONSE_BYTES_MAX, WebClient, is_too_large};
+use schema_http::{Proxies, RESPONSE_BYTES_MAX, Transfer, WebClient, is_too_large};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -41,6 +41,22 @@ async fn a_pooled_client_reuses_its_connection_to_a_proxy() {
         peers.dedup();
         assert_eq!(peers.len() < CALLS / 2, is_pooled, "{peers:?}");
     }
+}
+
+#[tokio::test]
+async fn a_connection_is_not_reused_after_a_failed_condition() {
+    let (mock, web) = (Mock::start(|_| (412, String::new())).await, client());
+    for _ in 0..5 {
+        web.call(get(&mock.url)).await.unwrap();
+    }
+    let requests = mock.take_requests();
+    let mut peers = Vec::from_iter(
+        requests
+            .iter()
+            .map(|it| it.extensions().get::<SocketAddr>()),
+    );
+    peers.dedup();
+    assert_eq!(peers.len(), 5);
 }
 
 #[tokio::test]
@@ -94,4 +110,28 @@ async fn a_silent_connection_to_a_store_retires_the_idle_ones() {
         Ok(())
     };
     tokio::try_join!(web.call(get(&url)), serve_new_connection).unwrap();
+}
+
+#[tokio::test]
+async fn a_transfer_outlasts_the_deadline_of_other_calls_by_its_size() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let client = WebClient::new(SystemNetwork::shared()).for_store(Duration::from_millis(50));
+    let body = Bytes::from(vec![0; 2 << 20]);
+    let transfer = Transfer {
+        response_bytes_max: 0,
+    };
+    let large = Request::put(&url).extension(transfer).body(body.clone());
+    let server = async {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        socket.read_exact(&mut body.to_vec()).await.unwrap();
+        let plain = Request::put(&url).body(body.clone()).unwrap();
+        assert!(client.call(plain).await.is_err());
+        socket.write_all(b"HTTP/1.1 204 \r\n\r\n").await.unwrap();
+        socket
+    };
+
+    let (response, _socket) = tokio::join!(client.call(large.unwrap()), server);
+
+    assert_eq!(response.unwrap().status(), 204);
 }

@@ -71,6 +71,8 @@ struct Configured {
 #[derive(Debug, Serialize)]
 struct Shortened {
     former_retention_seconds: u64,
+    #[serde(skip)]
+    is_pending: bool,
     /// When the older objects are deleted, at the latest.
     effective_time: String,
     /// The times that are given up then. Both are unset if there is none.
@@ -108,7 +110,8 @@ pub(super) async fn enable(mut args: EnableArgs) -> anyhow::Result<ExitCode> {
         retention: args.retention.or(kept).unwrap_or(DEFAULT_RETENTION),
     };
     store(&server, &args.namespace, BackupSetting::On(backup.clone())).await?;
-    let former = in_force.filter(|in_force| backup.retention < *in_force);
+    let has_runs = prepared.earliest_time.is_some();
+    let former = in_force.filter(|in_force| has_runs && backup.retention < *in_force);
     let mut delay = SHORTER_RETENTION_AFTER;
     if args.expire_now && former.is_some() {
         let action = "apply the retention now; it is stored, and takes effect after a day";
@@ -156,12 +159,16 @@ fn shortened(
     delay: Duration,
 ) -> Shortened {
     let now = inside::now().duration_since(std::time::UNIX_EPOCH);
-    let effective = Timestamp::ZERO.plus(now.unwrap_or_default() + delay);
+    let pending = (prepared.shorter_retention)
+        .filter(|it| output::wire_span(it.retention.as_ref()) == retention)
+        .map_or(Timestamp::MAX, |it| times::from_wire(it.from_time));
+    let effective = pending.min(Timestamp::ZERO.plus(now.unwrap_or_default() + delay));
     let until = effective.minus(retention);
     let earliest = prepared.earliest_time.as_ref().map(time::from_proto);
     let from = earliest.filter(|earliest| *earliest < until);
     Shortened {
         former_retention_seconds: former.as_secs(),
+        is_pending: !delay.is_zero(),
         effective_time: times::text(effective),
         expires_from_time: from.map(times::text),
         expires_until_time: from.map(|_| times::text(until)),
@@ -193,13 +200,17 @@ fn describe(configured: &Configured) -> Vec<String> {
         let expiring =
             (shortened.expires_from_time.as_ref()).zip(shortened.expires_until_time.as_ref());
         lines.push(format!(
-            "That is shorter than {}. It takes effect at {}{}. Until then, a longer --retention \
-             takes it back.",
+            "That is shorter than {}. It takes effect at {}{}.{}",
             retention_text(shortened.former_retention_seconds),
             shortened.effective_time,
             expiring.map_or(String::new(), |(from, until)| format!(
                 ", and GIVES UP the times from {from} to {until}"
-            ))
+            )),
+            if shortened.is_pending {
+                " Until then, a longer --retention takes it back."
+            } else {
+                ""
+            }
         ));
     }
     lines.extend(

@@ -83,8 +83,14 @@ impl ClosedRun {
         };
         // Verifying needs no local events, which an interrupted deletion may have removed already.
         if let Some(history) = history(self.version)
-            && history.verify().await? != Some(self.close)
+            && let archived = history.verify().await?
+            && archived != Some(self.close)
         {
+            if let Some((_, close_time)) = archived {
+                let folder = history.set_aside(close_time).await?;
+                tracing::warn!(run = %self.key, folder,
+                    "replacing an archived history that ends differently; another database may archive here");
+            }
             self.copy_events(shard, HistoryWriter::new(history, namespace.name.as_str()))
                 .await?;
             if trigger == Trigger::Expired && history.verify().await? != Some(self.close) {

@@ -75,7 +75,7 @@ async fn carry_out(
             Err(error) => return after_read(ReadError::Shard(error)),
         }
     }
-    if waits_for_backup(deps, shard, task) {
+    if waits_for_backup(deps, shard, task, version, mode) {
         return Outcome::Retry(LATER);
     }
     if mode == ExecutionMode::Active {
@@ -103,9 +103,15 @@ async fn carry_out(
 /// A backup reads a run some seconds after it has changed. If the run were gone by then, a restore
 /// could not reach the moment before its deletion. A backup that is stuck delays it only briefly.
 ///
-/// A cluster that has become a standby waits too. Otherwise the new active cluster, which waits,
-/// would find the run missing there, and resend it.
-fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bool {
+/// A cluster that has become a standby lets the new active cluster go first. That one would otherwise
+/// resend the run, and after another move, no writer of the backup would record the removal.
+fn waits_for_backup(
+    deps: &ExecutorDeps,
+    shard: &Shard,
+    task: &QueuedTask,
+    version: FailoverVersion,
+    mode: ExecutionMode,
+) -> bool {
     let namespace = deps.registry.by_id(&task.run.namespace_id);
     let Some(namespace) = namespace.filter(|namespace| namespace.backup().is_some()) else {
         return false;
@@ -113,7 +119,12 @@ fn waits_for_backup(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> bo
     let now = Timestamp::from_nanos(deps.clock.now_nanos());
     // The backup of a deleted namespace has stopped by the time that its runs are removed.
     let since = (namespace.deletion).map_or(task.at, |deletion| deletion.since.min(task.at));
-    now.since(since) < FINAL_BACKUP_WITHIN && shard.awaits_backup(&task.run)
+    let has_moved = mode == ExecutionMode::Standby && version < namespace.failover_version;
+    if has_moved && !namespace.is_deleted() {
+        now.since(since) < 2 * FINAL_BACKUP_WITHIN
+    } else {
+        now.since(since) < FINAL_BACKUP_WITHIN && shard.awaits_backup(&task.run)
+    }
 }
 
 /// Ends a deletion whose run a later active cluster has continued. The shard keeps that run, unless

@@ -65,6 +65,8 @@ enum Event {
     StartCopy,
     Restore,
     Switchover,
+    /// The copy is part of a copied pair, which moves the namespace by agreement.
+    MoveCopy,
     Force(usize),
     Declare(usize),
 }
@@ -113,7 +115,7 @@ impl Writers {
             relation: if head.cluster == stored.cluster {
                 Relation::SameCluster
             } else if stored.forced <= head.head.version.get() {
-                Relation::AgreedMove
+                Relation::AutomaticFailover
             } else {
                 Relation::OtherCluster
             },
@@ -128,7 +130,7 @@ impl Writers {
     fn intend(&self, world: &mut World, index: usize) -> Option<()> {
         let (head, stored) = (world.head().clone(), &world.databases[index].0);
         let releases = !stored.is_active()
-            && head.head.version.get() < stored.forced
+            && head.head.version.get() < stored.version
             && head.head.released_to != Some(stored.version.into())
             && stored.position.tokens.contains(&head.head.token);
         let version = match (stored.is_active(), releases) {
@@ -140,7 +142,12 @@ impl Writers {
         let faults = world.faults.len() as u64;
         let (stored, host) = &mut world.databases[index];
         let Admission::Admit(ground) = admission else {
-            stored.position.first_seen.get_or_insert(head.head.token);
+            let is_handing_over = index != COPY
+                && head.cluster != stored.cluster
+                && stored.forced <= head.head.version.get();
+            if !is_handing_over {
+                stored.position.first_seen.get_or_insert(head.head.token);
+            }
             return Some(());
         };
         let number = head.head.number + 1;
@@ -150,6 +157,7 @@ impl Writers {
             token,
             version: version.into(),
             released_to: releases.then(|| stored.version.into()),
+            has_lost_witness: false,
             last_succession: match ground {
                 Ground::Succeed => number,
                 _ => head.head.last_succession,
@@ -245,6 +253,7 @@ impl Model for Writers {
             token: Token(1),
             version: 1.into(),
             released_to: None,
+            has_lost_witness: false,
             last_succession: 0,
             is_older_release: false,
         };
@@ -292,7 +301,12 @@ impl Model for Writers {
         if world.faults.len() < self.faults_max {
             let of_one = [Event::Stop, Event::Dump, Event::Force, Event::Declare];
             let faults = all.flat_map(|index| of_one.map(|event| event(index)));
-            let faults = faults.chain([Event::StartCopy, Event::Restore, Event::Switchover]);
+            let faults = faults.chain([
+                Event::StartCopy,
+                Event::MoveCopy,
+                Event::Restore,
+                Event::Switchover,
+            ]);
             events.extend(faults.filter(|event| (self.faults)(*event)));
         }
     }
@@ -324,6 +338,10 @@ impl Model for Writers {
             Event::Switchover if world.databases[0].0.version == world.databases[1].0.version => {
                 let source = usize::from(version % 2 == 0);
                 world.databases[source].0.adopt(version + 1, forced);
+            }
+            Event::MoveCopy => {
+                let stored = &mut world.databases.get_mut(COPY)?.0;
+                stored.adopt(stored.version + 1, 0);
             }
             Event::Force(index) => {
                 let stored = &mut world.databases[index].0;

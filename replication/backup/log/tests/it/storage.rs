@@ -194,3 +194,46 @@ async fn backups_are_found_below_a_uri() {
         [format!("{root}/old"), format!("{root}/team/100%25 new")]
     );
 }
+
+#[tokio::test]
+async fn an_erasure_keeps_the_key_and_a_survey_needs_it() {
+    let (old, new) = ("A".repeat(43) + "=", "B".repeat(42) + "A=");
+    let folder = TempDir::new().unwrap();
+    let file = folder.path().join("keys");
+    let (mut objects, path) = (open(&folder, "backup"), file.clone());
+    objects.keys = KeyFile::new("--key-file", move || Some(path.clone()));
+    std::fs::write(&file, &old).unwrap();
+    let mut chain = chain(1, 5);
+    chain.parts[0].key_id = objects.keys.current_id().await.unwrap().unwrap();
+    let record = |workflow_id: &str| RunRecord {
+        workflow_id: workflow_id.to_owned(),
+        ..RunRecord::default()
+    };
+    store_segment(&objects, 0, vec![record("erased"), record("kept")]).await;
+
+    std::fs::write(&file, format!("{new}\n{old}")).unwrap();
+    append(&objects, 1, chain, true).await;
+    objects.erase(&segment_name(0), "erased").await.unwrap();
+    assert_eq!(inspect::survey(&objects).await.unwrap().key_ids().len(), 2);
+
+    std::fs::write(&file, &old).unwrap();
+    let segment = objects.segment(&segment_name(0)).await.unwrap();
+    assert_eq!(segment.records, [record("kept")]);
+    std::fs::write(&file, &new).unwrap();
+    let surveyed = inspect::survey(&objects).await;
+    assert!(matches!(surveyed, Err(ArchiveError::Invalid(_))));
+}
+
+#[tokio::test]
+async fn a_chain_that_release_0_6_has_expired_is_gone() {
+    let folder = TempDir::new().unwrap();
+    let objects = open(&folder, "backup");
+    append(&objects, 1, chain(1, 5), false).await;
+    let later = Chain {
+        chain_id: "2-c".to_owned(),
+        failover_version: 2,
+        ..chain(1, 9)
+    };
+    objects.mirror(&later).await.unwrap();
+    assert_eq!(Catalog::read(&objects).await.unwrap().chains(), [later]);
+}
