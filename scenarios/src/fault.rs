@@ -111,15 +111,14 @@ impl Hands<'_> {
                 self.timeline.mark(Kind::Note, None, what);
                 return Box::pin(self.act(chosen)).await;
             }
-            Action::BufferedSignals {
-                to,
-                max_pause,
-                kill,
-                workflows,
-                signals,
-            } => {
+            Action::BufferedSignals(step) => {
                 return self
-                    .buffered_signals((to, kill), *max_pause, *workflows, *signals)
+                    .buffered_signals(
+                        (&step.to, &step.kill),
+                        step.max_pause,
+                        step.workflows,
+                        step.signals,
+                    )
                     .await;
             }
             Action::StartBatch {

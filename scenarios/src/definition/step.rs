@@ -1,12 +1,14 @@
 //! The steps of a drill: what the operator does and what goes wrong.
 
 mod action;
+mod buffered_signals;
 mod entry;
 mod overload;
 mod told;
 mod words;
 
 pub use action::Action;
+pub use buffered_signals::BufferedSignalsStep;
 pub use entry::{Line, Step};
 pub use overload::OverloadStep;
 pub use words::{

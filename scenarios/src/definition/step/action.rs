@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{Line, OverloadStep, words::*};
+use super::{BufferedSignalsStep, Line, OverloadStep, words::*};
 use crate::definition::Span;
 
 /// The action of a step. Each is finished before the next begins, while the load goes on.
@@ -77,20 +77,7 @@ pub enum Action {
     /// Holds workflow tasks open, signals their workflows, switches over, and kills the old active
     /// cluster with SIGKILL as soon as the switchover is done. The target must have every
     /// acknowledged signal once.
-    BufferedSignals {
-        /// The cluster that becomes active.
-        to: String,
-        /// Maximum write pause, as in `switchover`. If unset, the active cluster is killed five
-        /// seconds after the last signal, and the failover is forced.
-        #[serde(default)]
-        max_pause: Option<Span>,
-        /// The active cluster, whose processes are killed.
-        kill: String,
-        /// Number of workflow tasks to hold open.
-        workflows: usize,
-        /// Number of signals per workflow.
-        signals: usize,
-    },
+    BufferedSignals(BufferedSignalsStep),
     /// Starts workflows and a batch operation that signals them.
     StartBatch {
         /// Cluster to call.

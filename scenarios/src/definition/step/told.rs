@@ -1,6 +1,6 @@
 //! What steps are called, and whom they concern.
 
-use super::{Action, Flow, OverloadStep};
+use super::{Action, BufferedSignalsStep, Flow, OverloadStep};
 use crate::definition::World;
 
 impl Action {
@@ -17,7 +17,8 @@ impl Action {
             Self::OneOf { actions } => actions.iter().flat_map(Self::clusters).collect(),
             Self::Failover { to, .. } => vec![to],
             Self::ExpectThird { to, third, .. } => vec![to, third],
-            Self::BufferedSignals { to, kill, .. } | Self::InterruptSwitchover { to, kill, .. } => {
+            Self::BufferedSignals(BufferedSignalsStep { to, kill, .. })
+            | Self::InterruptSwitchover { to, kill, .. } => {
                 vec![kill, to]
             }
             Self::ExpectActive { cluster, .. } | Self::Witness { cluster, .. } => {
@@ -157,7 +158,7 @@ impl Action {
             self,
             Self::Kill { .. }
                 | Self::KillIfArmed { .. }
-                | Self::BufferedSignals { .. }
+                | Self::BufferedSignals(_)
                 | Self::InterruptSwitchover { .. }
                 | Self::Wipe { .. }
                 | Self::LoseLists { .. }
@@ -279,15 +280,15 @@ impl Action {
                 }
                 format!("the namespace {}", changes.join(", "))
             }
-            Self::BufferedSignals {
+            Self::BufferedSignals(BufferedSignalsStep {
                 to,
                 kill,
                 max_pause: None,
                 ..
-            } => {
+            }) => {
                 format!("kill -9 {kill} while signals are buffered; fail over to {to}")
             }
-            Self::BufferedSignals { to, kill, .. } => {
+            Self::BufferedSignals(BufferedSignalsStep { to, kill, .. }) => {
                 format!("switchover to {to} with buffered signals; kill -9 {kill} when it is done")
             }
             Self::StartBatch { workflows, .. } => {

@@ -16,7 +16,7 @@ use scenarios_sim::{
 use tokio::time::sleep;
 
 use super::*;
-use crate::cluster::stop;
+use crate::cluster::{restart_with_worker, stop};
 
 const ENABLE: &str = "namespace backup enable --to gs://backups/orders/";
 
@@ -35,15 +35,16 @@ impl Storage {
         Self { bucket, folder }
     }
 
+    fn configure(&self, config: &mut NodeConfig) {
+        let mut provider = GStorage::default();
+        let credentials = self.folder.path().join("credentials.json");
+        provider.credentials_path = Some(credentials.display().to_string());
+        provider.endpoint = Some(self.bucket.endpoint());
+        config.archival.history.providers.gstorage = Some(provider);
+    }
+
     async fn cluster(&self, name: &'static str) -> Cluster {
-        let configure = |config: &mut NodeConfig| {
-            let mut provider = GStorage::default();
-            let credentials = self.folder.path().join("credentials.json");
-            provider.credentials_path = Some(credentials.display().to_string());
-            provider.endpoint = Some(self.bucket.endpoint());
-            config.archival.history.providers.gstorage = Some(provider);
-        };
-        start_with_worker(name, configure).await
+        start_with_worker(name, |config| self.configure(config)).await
     }
 
     async fn backed_up_pair(&self) -> (Cluster, Cluster) {
@@ -68,7 +69,9 @@ impl Storage {
 }
 
 async fn backup_status(cluster: &Cluster) -> Value {
-    cli(cluster, "status").await.1["backups"][0].take()
+    let (_, mut status) = cli(cluster, "status").await;
+    assert!(status.is_object(), "{status}");
+    status["backups"][0].take()
 }
 
 async fn signal(cluster: &Cluster, data: Vec<u8>) {
@@ -176,6 +179,48 @@ async fn the_old_active_cluster_does_not_remove_a_deleted_run_before_the_new_one
 }
 
 #[tokio::test]
+async fn disable_stores_the_last_changes_although_the_storage_fails_briefly() {
+    let storage = Storage::new().await;
+    let west = storage.backed_up_cluster("--retention 1h").await;
+    start_workflow(&west, "orders", "order").await;
+    storage.bucket.set_failure_rate(1.0);
+    let (disabled, ()) = tokio::join!(expect(&west, 0, "namespace backup disable"), async {
+        sleep(Duration::from_secs(25)).await;
+        storage.bucket.set_failure_rate(0.0);
+    });
+    assert!(disabled["latest_time"].is_string(), "{disabled}");
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn succeed_waits_for_the_decision_on_a_cluster_that_has_just_started() {
+    let storage = Storage::new().await;
+    let west = storage.backed_up_cluster("--retention 1h").await;
+    let west = restart_with_worker(west, |config| storage.configure(config)).await;
+    let before = backup_status(&west).await["latest_time"].take();
+    let done = expect(&west, 0, "namespace backup succeed").await;
+    assert_eq!(done["is_changed"], false);
+    assert!(before.as_str() < done["latest_time"].as_str());
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn an_expiry_that_the_writer_has_not_carried_out_does_not_apply_later() {
+    let storage = Storage::new().await;
+    let west = storage.backed_up_cluster("--retention 90d").await;
+    let earliest = backup_status(&west).await["earliest_time"].take();
+    let without_worker = west.restart(|config| storage.configure(config)).await;
+    let expire = "namespace backup enable --retention 1m --expire-now";
+    assert_eq!(printed(&without_worker, expire).await.0, 1);
+    let west = restart_with_worker(without_worker, |config| storage.configure(config)).await;
+    sleep(Duration::from_secs(150)).await;
+    let status = backup_status(&west).await;
+    assert_eq!(status["is_current"], true);
+    assert_eq!(status["earliest_time"], earliest);
+    stop([west]).await;
+}
+
+#[tokio::test]
 async fn an_idle_pair_makes_at_most_200_requests_an_hour_and_stays_current() {
     let storage = Storage::new().await;
     let (west, east) = storage.backed_up_pair().await;
@@ -249,6 +294,12 @@ async fn options_keep_their_values_and_a_shorter_retention_waits() {
     assert_eq!(shortened["shortened"]["expires_from_time"], earliest);
     sleep(Duration::from_secs(120)).await;
     assert_eq!(backup_status(&west).await["earliest_time"], earliest);
+    let repeat = async || {
+        sleep(Duration::from_secs(1)).await;
+        let mut again = expect(&west, 0, "namespace backup enable --retention 1m").await;
+        again["shortened"]["effective_time"].take()
+    };
+    assert_eq!(repeat().await, repeat().await);
 
     expect(
         &west,
