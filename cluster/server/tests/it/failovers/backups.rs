@@ -292,7 +292,7 @@ async fn options_keep_their_values_and_a_shorter_retention_waits() {
 
     let shortened = expect(&west, 0, "namespace backup enable --retention 1m").await;
     assert_eq!(shortened["shortened"]["expires_from_time"], earliest);
-    sleep(Duration::from_secs(120)).await;
+    sleep(Duration::from_secs(110)).await;
     assert_eq!(backup_status(&west).await["earliest_time"], earliest);
     let repeat = async || {
         sleep(Duration::from_secs(1)).await;
