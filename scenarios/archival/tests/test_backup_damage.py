@@ -1,6 +1,7 @@
 """A backup in files, without a standby: a restore that is interrupted, damaged objects, an erasure, and lost objects."""
 
 import asyncio
+import gzip
 import json
 
 from temporalio.service import RPCError, RPCStatusCode
@@ -10,6 +11,7 @@ from scenarios.harness.process import command
 from scenarios.harness.wait import until
 
 ORDERS = [f"order-{n}" for n in range(20)]
+HEADER_BYTES = 44
 
 
 async def run(rig):
@@ -77,6 +79,8 @@ async def reports_damage(cluster, uri, segment):
     known = set(segment.parent.glob("*.runs"))
     await orders.until_restorable(cluster, uri, orders.now())
     late = {path: path.read_bytes() for path in set(segment.parent.glob("*.runs")) - known}
+    # The restarted writer has also stored the settings, in a segment of their own.
+    late = {path: data for path, data in late.items() if b"late" in gzip.decompress(data[HEADER_BYTES:])}
     for path in late:
         path.unlink()
     line = f"namespace restore --from {uri} --as damaged"
