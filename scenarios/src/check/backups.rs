@@ -135,7 +135,13 @@ impl Comparison<'_> {
             match (is_early(&copied), is_same(copied, event)) {
                 (true, true) => {}
                 (false, false) => break,
-                (true, false) => return Some(format!("has another event {}", event.event_id)),
+                (true, false) => {
+                    let [copied, original] = [copied, event].map(|event| {
+                        format!("{:?} at {} ms", event.event_type(), time_of(event).millis())
+                    });
+                    let id = event.event_id;
+                    return Some(format!("has as event {id} {copied} instead of {original}"));
+                }
                 (false, true) => return Some(format!("has the later event {}", event.event_id)),
             }
         }

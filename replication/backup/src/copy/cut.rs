@@ -32,6 +32,9 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
     let mut clock = RunClock::at_start_of(record, &batches);
     let mut cut = Cut::default();
     let mut arrived = Vec::new();
+    // A workflow task starts with an empty buffer. An early time after a late start therefore comes
+    // from a clock that is behind, and keeping that event would skip the ones before it.
+    let mut has_late_task = false;
     for batch in batches {
         // A buffered event keeps the time of its arrival, so a batch has the time of its last one.
         let is_early = Vec::from_iter(batch.events.iter().map(|event| clock.read(event) <= at));
@@ -40,11 +43,13 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
             continue;
         }
         let events = batch.events.iter().zip(is_early);
-        arrived.extend(
-            events
-                .filter(|(_, is_early)| *is_early)
-                .map(|(event, _)| event.clone()),
-        );
+        if !has_late_task {
+            let early = events.clone().filter(|(_, is_early)| *is_early);
+            arrived.extend(early.map(|(event, _)| event.clone()));
+        }
+        has_late_task |= events.into_iter().any(|(event, is_early)| {
+            !is_early && event.event_type() == EventType::WorkflowTaskStarted
+        });
         cut.later.extend(batch.events);
     }
     // A reset run begins with the old events of its base, but did not exist before its reset.
@@ -61,7 +66,7 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
     let still_buffered = still_buffered.flat_map(|buffered| &buffered.events);
     arrived.extend(
         still_buffered
-            .filter(|event| clock.read(event) <= at)
+            .filter(|event| !has_late_task && clock.read(event) <= at)
             .cloned(),
     );
     cut.buffered = as_buffered(arrived);

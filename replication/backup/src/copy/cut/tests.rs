@@ -63,6 +63,19 @@ fn a_signal_that_waited_for_a_workflow_task_survives_a_cut_before_its_batch() {
 }
 
 #[test]
+fn a_signal_from_a_clock_that_is_behind_does_not_overtake_a_later_task() {
+    let mut record = record(vec![
+        vec![(1, other())],
+        vec![(8, signal()), (8, other())],
+        vec![(4, signal())],
+    ]);
+    let mut second = History::from_wire(record.batches[1].clone()).unwrap();
+    second.events[1].set_event_type(EventType::WorkflowTaskStarted);
+    record.batches[1] = second.to_wire();
+    assert_eq!(counts(&record, 5), (1, 0, 3));
+}
+
+#[test]
 fn the_start_of_an_activity_is_kept_only_with_its_result() {
     let started =
         Attributes::ActivityTaskStartedEventAttributes(ActivityTaskStartedEventAttributes {
