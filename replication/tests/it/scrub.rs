@@ -22,7 +22,7 @@ use schema_store::memory::{RowDamage, RunRow};
 
 use crate::{
     two_clusters::{equal, schedule_activity},
-    world::{Cluster, NAMESPACE, World, key, until},
+    world::{Cluster, NAMESPACE, World, key, namespace, until},
 };
 
 pub const RUN: &str = "6a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
@@ -319,6 +319,22 @@ async fn state_without_events_is_compared_in_one_direction() {
         compare(east, list(west, false).await).await,
         Some(Kind::Diverged)
     );
+}
+
+#[tokio::test]
+async fn activity_state_of_the_own_version_is_missing_only_after_a_database_rollback() {
+    let World { west, east } = &replicated().await;
+    let mut lost = list(east, false).await;
+    lost.activities[0].attempt += 1;
+    assert_eq!(compare(west, lost.clone()).await, None);
+
+    let mut paused = namespace("west", 1);
+    paused.pause = namespaces::Pause::Rollback {
+        resumes_itself: false,
+    };
+    west.registry.set(vec![paused]);
+    assert_eq!(compare(west, lost).await, Some(Kind::Activity));
+    assert_eq!(compare(west, list(east, false).await).await, None);
 }
 
 #[tokio::test]

@@ -38,6 +38,8 @@ struct Comparison<'a> {
     their_items: Vec<VersionItem>,
     /// The failover version that this cluster writes under, if it is active.
     own_version: Option<FailoverVersion>,
+    /// That version, if this cluster has every write that it acknowledged under it.
+    intact_version: Option<FailoverVersion>,
     /// The namespace, if this cluster has it.
     view: Option<View>,
     /// Whether every Meridian peer resends the activities of a closed run.
@@ -94,7 +96,10 @@ impl ReplicationHost {
         let compares_closed = (namespace.as_ref())
             .is_some_and(|namespace| self.deps.clusters.all_reached(namespace, FormatLevel::V5));
         let active = namespace.filter(|namespace| namespace.is_active_in(&here));
-        let own_version = active.map(|namespace| namespace.failover_version);
+        let own_version = active.as_ref().map(|namespace| namespace.failover_version);
+        // A database that went back in time has also lost acknowledged state of its own version.
+        let intact = active.filter(|namespace| !namespace.is_held_since_restore());
+        let intact_version = intact.map(|namespace| namespace.failover_version);
         let found: Vec<Option<RunDifference>> = stream::iter(runs)
             .map(|(shard, key, theirs)| async move {
                 let comparison = Comparison {
@@ -103,6 +108,7 @@ impl ReplicationHost {
                     theirs: &theirs,
                     their_items: wire::items_from_wire(&theirs.items),
                     own_version,
+                    intact_version,
                     view,
                     compares_closed,
                 };
@@ -222,8 +228,8 @@ impl Comparison<'_> {
             has_lost: lost.is_some(),
             is_zombie: run.execution_info.zombie && run.is_running(),
             facts: pointer::facts(run),
-            state_difference: state::compare(run, self.theirs, self.own_version).or_else(|| {
-                state::compare_closed(run, self.theirs, self.own_version)
+            state_difference: state::compare(run, self.theirs, self.intact_version).or_else(|| {
+                state::compare_closed(run, self.theirs, self.intact_version)
                     .filter(|_| self.compares_closed)
             }),
         })

@@ -35,15 +35,15 @@ pub(super) fn summarize(run: &MutableState) -> RunStanding {
 
 /// Returns how the state of `run` is behind or different from `theirs`, if it is.
 ///
-/// `own_version` is the failover version that this cluster writes under, if it is active. A peer
-/// can have a start or heartbeat of that version which this cluster lost in a crash before it was
-/// durable. Such state was never acknowledged, so it is not missing.
+/// `intact_version` is the failover version that this cluster writes under, unless its database
+/// went back in time. A peer can have a start or heartbeat of that version which this cluster lost
+/// in a crash before it was durable. Such state was never acknowledged, so it is not missing.
 pub(super) fn compare(
     run: &MutableState,
     theirs: &RunStanding,
-    own_version: Option<FailoverVersion>,
+    intact_version: Option<FailoverVersion>,
 ) -> Option<(Kind, String)> {
-    let mut activities = foreign_activities(theirs, own_version);
+    let mut activities = foreign_activities(theirs, intact_version);
     if let Some(newer) = activities.find(|a| !run.knows_activity(&activity_of(a))) {
         return Some(missing_activity_state(newer));
     }
@@ -86,7 +86,7 @@ pub(super) fn compare(
 pub(super) fn compare_closed(
     run: &MutableState,
     theirs: &RunStanding,
-    own_version: Option<FailoverVersion>,
+    intact_version: Option<FailoverVersion>,
 ) -> Option<(Kind, String)> {
     let last = wire::items_from_wire(&theirs.items).last().copied();
     if run.is_running() || run.versions.current().last() != last {
@@ -102,15 +102,15 @@ pub(super) fn compare_closed(
         let local = run.activities.get(&other.scheduled_event_id.into());
         local.is_some_and(|local| age(&summarize_activity(local)) < age(other))
     };
-    let newer = foreign_activities(theirs, own_version).find(is_newer);
+    let newer = foreign_activities(theirs, intact_version).find(is_newer);
     newer.map(missing_activity_state)
 }
 
 fn foreign_activities(
     theirs: &RunStanding,
-    own_version: Option<FailoverVersion>,
+    intact_version: Option<FailoverVersion>,
 ) -> impl Iterator<Item = &ActivityStanding> {
-    (theirs.activities.iter()).filter(move |a| own_version != Some(a.version.into()))
+    (theirs.activities.iter()).filter(move |a| intact_version != Some(a.version.into()))
 }
 
 fn missing_activity_state(activity: &ActivityStanding) -> (Kind, String) {
