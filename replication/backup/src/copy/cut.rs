@@ -32,9 +32,11 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
     let mut clock = RunClock::at_start_of(record, &batches);
     let mut cut = Cut::default();
     let mut arrived = Vec::new();
-    // A workflow task starts with an empty buffer. An early time after a late start therefore comes
-    // from a clock that is behind, and keeping that event would skip the ones before it.
+    // Requests are in the order of their arrival, and a workflow task starts with an empty buffer.
+    // An early time after a late one of either therefore comes from a clock that is behind, and
+    // keeping that event would skip the ones before it.
     let mut has_late_task = false;
+    let mut has_late_request = false;
     for batch in batches {
         // A buffered event keeps the time of its arrival, so a batch has the time of its last one.
         let is_early = Vec::from_iter(batch.events.iter().map(|event| clock.read(event) <= at));
@@ -42,14 +44,14 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
             cut.kept.push(batch);
             continue;
         }
-        let events = batch.events.iter().zip(is_early);
-        if !has_late_task {
-            let early = events.clone().filter(|(_, is_early)| *is_early);
-            arrived.extend(early.map(|(event, _)| event.clone()));
+        for (event, is_early) in batch.events.iter().zip(is_early) {
+            if !is_early {
+                has_late_task |= event.event_type() == EventType::WorkflowTaskStarted;
+                has_late_request |= is_request(event);
+            } else if !(has_late_task || has_late_request && is_request(event)) {
+                arrived.push(event.clone());
+            }
         }
-        has_late_task |= events.into_iter().any(|(event, is_early)| {
-            !is_early && event.event_type() == EventType::WorkflowTaskStarted
-        });
         cut.later.extend(batch.events);
     }
     // A reset run begins with the old events of its base, but did not exist before its reset.
@@ -64,11 +66,13 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
     }
     let still_buffered = record.state.iter().flat_map(|state| &state.buffered);
     let still_buffered = still_buffered.flat_map(|buffered| &buffered.events);
-    arrived.extend(
-        still_buffered
-            .filter(|event| !has_late_task && clock.read(event) <= at)
-            .cloned(),
-    );
+    for event in still_buffered.filter(|_| !has_late_task) {
+        if at < clock.read(event) {
+            has_late_request |= is_request(event);
+        } else if !(has_late_request && is_request(event)) {
+            arrived.push(event.clone());
+        }
+    }
     cut.buffered = as_buffered(arrived);
     Ok(cut)
 }

@@ -76,6 +76,15 @@ fn a_signal_from_a_clock_that_is_behind_does_not_overtake_a_later_task() {
 }
 
 #[test]
+fn a_signal_from_a_clock_that_is_behind_does_not_overtake_a_later_signal() {
+    let record = record(vec![
+        vec![(1, other())],
+        vec![(9, other()), (3, signal()), (8, signal()), (4, signal())],
+    ]);
+    assert_eq!(counts(&record, 5), (1, 1, 4));
+}
+
+#[test]
 fn the_start_of_an_activity_is_kept_only_with_its_result() {
     let started =
         Attributes::ActivityTaskStartedEventAttributes(ActivityTaskStartedEventAttributes {
