@@ -1,7 +1,10 @@
 //! The bytes of every object: a magic number, the format version, a checksum, and a gzip stream
 //! that may be encrypted.
 
-use std::io::{Read, Write};
+use std::{
+    borrow::Cow,
+    io::{Cursor, Read, Write},
+};
 
 use bytes::Bytes;
 use cluster_archive::ArchiveError;
@@ -20,6 +23,13 @@ const PLAIN: u32 = 1;
 const ENCRYPTED: u32 = 2;
 /// Other tasks get the thread after this many bytes, which take about a millisecond.
 const CHUNK_BYTES: usize = 64 << 10;
+
+/// The content of an object whose checksum is right.
+pub(crate) struct ContentReader<'a> {
+    name: &'a str,
+    decoder: GzDecoder<Cursor<Cow<'a, [u8]>>>,
+    bytes_left: usize,
+}
 
 pub(crate) async fn seal(name: &str, content: &[u8], key: Option<&Key>) -> Result<Bytes> {
     let failed = |error| ArchiveError::Unavailable(format!("cannot compress {name}: {error}"));
@@ -47,7 +57,20 @@ pub(crate) async fn open(
     keys: &KeyFile,
     content_bytes_max: usize,
 ) -> Result<(Bytes, Option<Key>)> {
-    let damaged = |cause: &str| ArchiveError::Damaged(format!("the object {name} {cause}"));
+    let (mut reader, key) = read(name, object, keys, content_bytes_max).await?;
+    let mut content = Vec::new();
+    while reader.append_chunk(&mut content).await? {}
+    Ok((content.into(), key))
+}
+
+/// Like [`open`], but leaves the content compressed until it is read.
+pub(crate) async fn read<'a>(
+    name: &'a str,
+    object: &'a [u8],
+    keys: &KeyFile,
+    content_bytes_max: usize,
+) -> Result<(ContentReader<'a>, Option<Key>)> {
+    let damaged = |cause: &str| damaged(name, cause);
     let parts = object.strip_prefix(MAGIC).and_then(|rest| {
         let (version, rest) = rest.split_first_chunk::<4>()?;
         let (stored, body) = rest.split_at_checked(SHA256_OUTPUT_LEN)?;
@@ -61,12 +84,11 @@ pub(crate) async fn open(
             "is truncated or altered: its checksum does not match",
         ));
     }
-    let decrypted;
     let (compressed, key) = match u32::from_be_bytes(*version) {
-        PLAIN => (body, None),
+        PLAIN => (Cow::Borrowed(body), None),
         ENCRYPTED => {
-            decrypted = keys.decrypt(name, body).await?;
-            (&decrypted.0[..], Some(decrypted.1))
+            let (decrypted, key) = keys.decrypt(name, body).await?;
+            (Cow::Owned(decrypted), Some(key))
         }
         version => {
             return Err(ArchiveError::Invalid(format!(
@@ -75,16 +97,30 @@ pub(crate) async fn open(
             )));
         }
     };
-    let (mut decoder, mut content) = (GzDecoder::new(compressed), Vec::new());
-    while content.len() <= content_bytes_max {
-        let mut chunk = (&mut decoder).take(CHUNK_BYTES as u64);
-        match chunk.read_to_end(&mut content) {
-            Ok(0) => return Ok((content.into(), key)),
-            Ok(_) => yield_now().await,
-            Err(error) => return Err(damaged(&format!("cannot be decompressed: {error}"))),
-        }
+    let reader = ContentReader {
+        name,
+        decoder: GzDecoder::new(Cursor::new(compressed)),
+        bytes_left: content_bytes_max,
+    };
+    Ok((reader, key))
+}
+
+impl ContentReader<'_> {
+    /// Appends the next bytes to `content`. Returns false at the end.
+    pub async fn append_chunk(&mut self, content: &mut Vec<u8>) -> Result<bool> {
+        let read = (&mut self.decoder)
+            .take(CHUNK_BYTES as u64)
+            .read_to_end(content)
+            .map_err(|error| damaged(self.name, &format!("cannot be decompressed: {error}")))?;
+        self.bytes_left = (self.bytes_left.checked_sub(read))
+            .ok_or_else(|| damaged(self.name, "is larger than any that Meridian writes"))?;
+        yield_now().await;
+        Ok(0 < read)
     }
-    Err(damaged("is larger than any that Meridian writes"))
+}
+
+fn damaged(name: &str, cause: &str) -> ArchiveError {
+    ArchiveError::Damaged(format!("the object {name} {cause}"))
 }
 
 fn wrap(name: &str, version: u32, body: &[u8]) -> Bytes {

@@ -9,8 +9,8 @@ use proto_failover::meridian::backup::v1::Segment;
 use crate::{
     Result,
     catalog::Catalog,
-    chain::{needed_segments, push_lost, record_check, segment_name},
-    names,
+    chain::{end_segment, needed_segments, push_lost, record_check, segment_name},
+    names::{self, SegmentName},
     objects::Objects,
     sweep::Sweep,
 };
@@ -107,8 +107,8 @@ pub async fn verify(
         });
         let (mut reads, mut damaged) = (pin!(reads.buffered(SEGMENTS_AT_ONCE)), Vec::new());
         while let Some((name, object)) = reads.next().await {
-            match async { objects.decode_segment(&name, object?).await }.await {
-                Ok(segment) => result.records += segment.records.len() as u64,
+            match async { objects.check_segment(&name, object?).await }.await {
+                Ok(records) => result.records += records,
                 Err(ArchiveError::Damaged(cause)) => {
                     push_lost(&mut damaged, name.number..name.number + 1);
                     result.causes.push(cause);
@@ -126,6 +126,37 @@ pub async fn verify(
         result.causes.clear();
     }
     Ok((catalog, result))
+}
+
+/// Counts the segments that are newer than the catalog, unless a later manifest has appeared.
+///
+/// A writer that dies in a round leaves such segments. So does the loss of the newest manifests, and
+/// the storage does not show which has happened.
+pub async fn count_unnamed_segments(objects: &Objects, catalog: &Catalog) -> Result<u64> {
+    let Some(last) = catalog.chains().last() else {
+        return Ok(0);
+    };
+    let mut folders = objects.store.folders(FOLDERS_MAX).await?;
+    // A chain's id begins with its start time.
+    folders.retain(|id| {
+        names::is_id(id)
+            && last.chain_id < *id
+            && !catalog.manifest.expired_chain_ids.contains(id)
+            && catalog.chains().iter().all(|chain| chain.chain_id != *id)
+    });
+    let starts = folders.iter().map(|id| (id, 0));
+    let mut count = 0;
+    for (id, first) in starts.chain([(&last.chain_id, end_segment(&last.parts))]) {
+        let after = names::segments_from(id, first);
+        let page = objects.store.page(&format!("{id}/"), Some(&after)).await?;
+        let is_runs =
+            |name: &&String| SegmentName::parse(name).is_some_and(|it| it.runs() == **name);
+        count += page.names.iter().filter(is_runs).count() as u64;
+    }
+    if 0 < count && Catalog::read(objects).await?.newest_number != catalog.newest_number {
+        return Ok(0);
+    }
+    Ok(count)
 }
 
 /// The writer may have deleted expired segments during the check.

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cluster_archive::{ArchiveError, BackupStore, Created};
-use prost::Message;
+use prost::{
+    Message,
+    encoding::{DecodeContext, decode_key, skip_field},
+};
 use proto_failover::meridian::backup::v1::{LogManifest, Segment, SegmentKey, SegmentKeys};
 use proto_failover_service::stored::{self, MessageType};
 
@@ -124,26 +127,39 @@ impl Objects {
 
     /// Reads a segment. Fails with `Damaged` if it is missing.
     pub async fn segment(&self, name: &SegmentName) -> Result<Segment> {
-        self.decode_segment(name, self.fetch::<Segment>(&name.runs()).await?)
-            .await
+        let segment = self.require::<Segment>(&name.runs()).await?;
+        check_events(&name.runs(), &segment)?;
+        Ok(segment)
     }
 
-    /// The second half of [`Self::segment`], which needs far more memory than the first.
-    pub(crate) async fn decode_segment(
+    /// Fails if [`Self::segment`] would, and otherwise counts the records. It decodes only a few of
+    /// them at a time, so its memory does not grow with the segment.
+    pub(crate) async fn check_segment(
         &self,
         name: &SegmentName,
         object: Option<Bytes>,
-    ) -> Result<Segment> {
-        let object = object.ok_or_else(|| missing(&name.runs()))?;
-        let (segment, _) = self.decode::<Segment>(&name.runs(), &object).await?;
-        for record in &segment.records {
-            let mut budget = DECODED_EVENT_BYTES_MAX;
-            for batch in &record.batches {
-                let used = stored::HISTORY.allocated_bytes(batch, budget);
-                budget -= used.ok_or_else(|| undecodable(&name.runs()))?;
-            }
+    ) -> Result<u64> {
+        let name = &name.runs();
+        let object = object.ok_or_else(|| missing(name))?;
+        let (mut reader, _) = envelope::read(name, &object, &self.keys, SEGMENT_BYTES_MAX).await?;
+        let mut content = Vec::new();
+        let mut budget = DECODED_BYTES_MAX;
+        let mut records = 0;
+        while reader.append_chunk(&mut content).await? {
+            // Any sequence of a message's fields is a message of the same type.
+            let fields = &content[..whole_fields_bytes(&content)];
+            let used = stored::SEGMENT.allocated_bytes(fields, budget);
+            budget -= used.ok_or_else(|| undecodable(name))?;
+            let part = Segment::decode(fields).map_err(|_| undecodable(name))?;
+            check_events(name, &part)?;
+            records += part.records.len() as u64;
+            content.drain(..fields.len());
         }
-        Ok(segment)
+        if content.is_empty() {
+            Ok(records)
+        } else {
+            Err(undecodable(name))
+        }
     }
 
     /// Returns the runs of a segment, from either of its objects.
@@ -244,6 +260,29 @@ async fn seal(name: String, message: &impl Message, key: Option<&Key>) -> Result
         key_id: key.map(Key::id),
         name,
     })
+}
+
+fn check_events(name: &str, segment: &Segment) -> Result<()> {
+    for record in &segment.records {
+        let mut budget = DECODED_EVENT_BYTES_MAX;
+        for batch in &record.batches {
+            let used = stored::HISTORY.allocated_bytes(batch, budget);
+            budget -= used.ok_or_else(|| undecodable(name))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the length of the complete protobuf fields at the start of `encoded`.
+fn whole_fields_bytes(encoded: &[u8]) -> usize {
+    let mut rest = encoded;
+    let mut length = 0;
+    while let Ok((number, wire_type)) = decode_key(&mut rest)
+        && skip_field(wire_type, number, &mut rest, DecodeContext::default()).is_ok()
+    {
+        length = encoded.len() - rest.len();
+    }
+    length
 }
 
 fn missing(name: &str) -> ArchiveError {

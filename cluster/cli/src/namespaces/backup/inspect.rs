@@ -71,6 +71,8 @@ struct BackupInfo {
     segments_read: Option<u64>,
     records_read: Option<u64>,
     problems: Vec<String>,
+    /// What may be a loss, but does not affect the times above.
+    warnings: Vec<String>,
 }
 
 /// A base, with the segments up to the next one.
@@ -127,7 +129,7 @@ pub(super) async fn list(args: StorageArgs) -> anyhow::Result<ExitCode> {
 pub(super) async fn info(args: StorageArgs) -> anyhow::Result<ExitCode> {
     let objects = args.objects(&args.providers(), &args.from)?;
     let catalog = inspect::survey(&objects).await.map_err(plain)?;
-    report(&args, &catalog, None)
+    report(&args, &objects, &catalog, None).await
 }
 
 pub(super) async fn verify(args: StorageArgs) -> anyhow::Result<ExitCode> {
@@ -140,7 +142,7 @@ pub(super) async fn verify(args: StorageArgs) -> anyhow::Result<ExitCode> {
         ));
     };
     let (catalog, verification) = inspect::verify(&objects, progress).await.map_err(plain)?;
-    report(&args, &catalog, Some(verification))
+    report(&args, &objects, &catalog, Some(verification)).await
 }
 
 impl StorageArgs {
@@ -190,8 +192,9 @@ fn plain(error: ArchiveError) -> anyhow::Error {
     }
 }
 
-fn report(
+async fn report(
     args: &StorageArgs,
+    objects: &Objects,
     catalog: &Catalog,
     verification: Option<Verification>,
 ) -> anyhow::Result<ExitCode> {
@@ -219,6 +222,7 @@ fn report(
         segments_read: verification.as_ref().map(|it| it.segments_read),
         records_read: verification.as_ref().map(|it| it.records),
         problems,
+        warnings: warnings(objects, catalog).await.map_err(plain)?,
     };
     args.output.print(&info, describe)?;
     Ok(ExitCode::from(if info.is_intact { 0 } else { REFUSED }))
@@ -245,6 +249,16 @@ fn problems(catalog: &Catalog) -> Vec<String> {
         problems.push("no time can be restored".to_owned());
     }
     problems
+}
+
+async fn warnings(objects: &Objects, catalog: &Catalog) -> Result<Vec<String>, ArchiveError> {
+    let unnamed = inspect::count_unnamed_segments(objects, catalog).await?;
+    let warning = format!(
+        "no restore reads the last {} in the storage, which no manifest names. If the backup has \
+         stopped, either its writer died in a round, or the newest objects in log/ are missing",
+        counted(unnamed, "segment")
+    );
+    Ok(Vec::from_iter((0 < unnamed).then_some(warning)))
 }
 
 fn bases(catalog: &Catalog) -> Vec<BaseInfo> {
@@ -308,6 +322,7 @@ fn describe(info: &BackupInfo) -> Vec<String> {
         (false, _) => "The backup is BROKEN:".to_owned(),
     });
     lines.extend(info.problems.iter().map(|problem| format!("  {problem}")));
+    lines.extend(info.warnings.iter().map(|text| format!("WARNING: {text}.")));
     if info.bases.last().is_some_and(|base| !base.is_intact) {
         lines.push(
             "If it is running, `meridian namespace backup base` makes later times restorable."

@@ -237,3 +237,44 @@ async fn a_chain_that_release_0_6_has_expired_is_gone() {
     objects.mirror(&later).await.unwrap();
     assert_eq!(Catalog::read(&objects).await.unwrap().chains(), [later]);
 }
+
+#[tokio::test]
+async fn a_verification_counts_records_that_span_chunks_and_finds_a_malformed_one() {
+    let folder = TempDir::new().unwrap();
+    let objects = open(&folder, "b");
+    let record = |bytes: usize| RunRecord {
+        workflow_id: "w".repeat(bytes),
+        ..RunRecord::default()
+    };
+    let mut records = Vec::from_iter([10, 200_000, 70_000].repeat(5).into_iter().map(record));
+    store_segment(&objects, 0, records.clone()).await;
+    records[14].batches.push(vec![0x0a, 0x05].into());
+    store_segment(&objects, 1, records).await;
+    append(&objects, 1, chain(2, 5), true).await;
+
+    let (_, verified) = inspect::verify(&objects, |_| ()).await.unwrap();
+    assert_eq!((verified.records, verified.causes.len()), (15, 1));
+    assert!(objects.segment(&segment_name(0)).await.is_ok());
+    assert!(objects.segment(&segment_name(1)).await.is_err());
+}
+
+#[tokio::test]
+async fn segments_after_the_newest_manifest_are_counted() {
+    let folder = TempDir::new().unwrap();
+    let objects = open(&folder, "b");
+    for number in 0..3 {
+        store_segment(&objects, number, Vec::new()).await;
+    }
+    append(&objects, 1, chain(1, 5), true).await;
+    let catalog = Catalog::read(&objects).await.unwrap();
+    let count = async |catalog| {
+        inspect::count_unnamed_segments(&objects, catalog)
+            .await
+            .unwrap()
+    };
+    assert_eq!(count(&catalog).await, 2);
+
+    append(&objects, 2, chain(3, 6), true).await;
+    let advanced = Catalog::read(&objects).await.unwrap();
+    assert_eq!((count(&catalog).await, count(&advanced).await), (0, 0));
+}
