@@ -48,8 +48,8 @@ pub enum CopyPurpose {
 pub enum CopyStage {
     /// Runs are being imported. Clients cannot write, and no task is executed.
     Filling,
-    /// It has all its runs, and clients can write. A restore executes no task, and a rehearsal only
-    /// workflow tasks.
+    /// It has all its runs, and clients can write. A restore executes only the tasks of an
+    /// operator's clean-up, and a rehearsal only workflow tasks.
     Filled,
     /// It is an ordinary namespace.
     Resumed,
@@ -71,7 +71,7 @@ impl Namespace {
         (self.copy.as_ref()).is_some_and(|copy| copy.purpose == CopyPurpose::Rehearsal)
     }
 
-    /// Whether its timers and tasks must wait, because it is a copy that is filling or paused.
+    /// Whether its workers must get no task, because it is a copy that is filling or paused.
     pub fn holds_tasks(&self) -> bool {
         self.is_filling() || (self.is_inert_copy() && !self.is_rehearsal())
     }

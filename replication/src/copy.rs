@@ -5,12 +5,17 @@
 //! a zombie then, and no run has tasks. [`activate`] follows once all histories are complete, because
 //! only then is it known which run of a workflow id is the current one.
 //!
+//! [`recreate`] puts one workflow back into its own namespace instead.
+//!
 //! `replication-backup` decides which runs are copied, and where their histories are cut.
 
 mod activate;
 mod export;
 mod import;
+mod recreate;
 mod rehearsal;
 mod transaction;
 
-pub(crate) use self::{activate::activate, export::export, import::import, rehearsal::replays};
+pub(crate) use self::{
+    activate::activate, export::export, import::import, recreate::recreate, rehearsal::replays,
+};

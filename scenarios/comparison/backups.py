@@ -3,6 +3,7 @@
   cpu      The CPU that a backup in files adds to W2 at a fixed rate, its greatest lag, and its restore.
   restore  The speed and peak memory of restores of open runs into an empty cluster.
   verify   The stored bytes of open runs, and the peak memory of `backup verify`. Needs GNU time.
+  undo     The time to restore 200 terminated parents with children, half of them deleted, among open runs.
   idle     The S3 requests of a pair in which nothing changes.
   busy     The S3 requests, stored bytes and greatest lag of a pair under W2.
 """
@@ -19,6 +20,7 @@ from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path
 
+from scenarios.comparison import mistake
 from scenarios.comparison.counting_s3 import CountingS3, Request, counting_s3
 from scenarios.comparison.usage import cpu_seconds, peak_memory_mb
 from scenarios.harness.cluster import Cluster, Json
@@ -34,7 +36,8 @@ BENCH_SECONDS = 60
 # By then the writer has listed its last changes, and the standby has passed them.
 SECONDS_UNTIL_IDLE = 120
 VERIFY_REPEATS = 3
-MEASUREMENTS = ["cpu", "restore", "verify", "idle", "busy"]
+SECONDS_BEFORE_MISTAKE = 60
+MEASUREMENTS = ["cpu", "restore", "verify", "undo", "idle", "busy"]
 
 
 @contextlib.asynccontextmanager
@@ -121,13 +124,24 @@ async def measure_cost(binary: Path, uri: str, rate: int, seconds: int) -> None:
         await wait_until_current(cluster)
 
 
-async def back_up_open_runs(binary: Path, uri: str, runs: int) -> None:
-    async with new_cluster(binary) as cluster:
-        await new_backup(cluster, uri)
-        started = 0
-        while started < runs:
-            started += await bench(cluster, f"--workload sleepers --duration 100s --workflows {min(STARTS_AT_ONCE, runs - started)}")
-        await wait_until_current(cluster)
+async def back_up_open_runs(cluster: Cluster, uri: str, runs: int) -> None:
+    await new_backup(cluster, uri)
+    started = 0
+    while started < runs:
+        started += await bench(cluster, f"--workload sleepers --duration 100s --workflows {min(STARTS_AT_ONCE, runs - started)}")
+    await wait_until_current(cluster)
+
+
+async def measure_undo(cluster: Cluster, runs: int) -> None:
+    """The mistake follows the other runs by a minute, as it would in a namespace that has had them for long."""
+    await mistake.start_parents(cluster)
+    await asyncio.sleep(SECONDS_BEFORE_MISTAKE)
+    moment = datetime.now(UTC).isoformat()
+    await mistake.terminate_and_delete(cluster)
+    began = time.monotonic()
+    restored = await cluster.cli(f"namespace restore --into orders --at {moment} --terminated-or-deleted")
+    assert restored["counts"] == {"restored": 2 * mistake.PARENTS}, restored["counts"]
+    print(f"restore of {mistake.PARENTS} parents and their children among {runs} open runs: {time.monotonic() - began:.1f} s", flush=True)
 
 
 async def measure_restore(binary: Path, uri: str) -> None:
@@ -216,13 +230,16 @@ async def measure(arguments: argparse.Namespace, folder: Path) -> None:
     if "cpu" in selected:
         await measure_cost(binary, (folder / "w2").as_uri(), arguments.rate, arguments.duration)
         await measure_restore(binary, (folder / "w2").as_uri())
-    for runs in arguments.runs if selected & {"restore", "verify"} else []:
+    for runs in arguments.runs if selected & {"restore", "verify", "undo"} else []:
         backup = folder / str(runs)
-        await back_up_open_runs(binary, backup.as_uri(), runs)
+        async with new_cluster(binary) as cluster:
+            await back_up_open_runs(cluster, backup.as_uri(), runs)
+            if "verify" in selected:
+                await measure_verify(binary, backup, runs)
+            if "undo" in selected:
+                await measure_undo(cluster, runs)
         if "restore" in selected:
             await measure_restore(binary, backup.as_uri())
-        if "verify" in selected:
-            await measure_verify(binary, backup, runs)
     if "idle" in selected:
         await measure_idle(binary, arguments.idle_duration)
     if "busy" in selected:

@@ -383,15 +383,20 @@ def wrong_deletion(page: Page, pair: GeneratedPair) -> None:
     west.call("default/workflows/open/terminate", {})
 
     page.run("1. Find the time")
-    page.set_variable("BACKUP", backup)
     page.set_variable("AT", moment)
-    wait_for("the backup reaches the time", lambda: west.command(*preview, "--at", moment).returncode == 0)
-    require("1  open runs" in page.run("2. Preview"), "the preview does not count the order")
-    page.run("3. Restore")
-    page.run("4. Resume")
+    require("1 restored" in page.run("2. Preview"), "the preview does not list the order")
+    page.run("3. Restore the workflows")
+    status = west.call("default/workflows/open")["workflowExecutionInfo"]["status"]
+    require(status == "WORKFLOW_EXECUTION_STATUS_RUNNING", f"the order is {status} in its own namespace")
+
+    page.run("Find the backup")
+    page.set_variable("BACKUP", backup)
+    require("1  open runs" in page.run("Preview the copy"), "the preview does not count the order")
+    page.run("Copy the namespace")
+    page.run("Resume the copy")
     status = west.call("restored/workflows/open")["workflowExecutionInfo"]["status"]
     require(status == "WORKFLOW_EXECUTION_STATUS_RUNNING", f"the restored order is {status}")
-    page.run("5. Protect the new namespace")
+    page.run("Protect the new namespace")
     wait_for("east has the restored namespace", lambda: east.has_namespace("restored"))
     wait_for("east has the restored order", lambda: west.command("verify", "--namespace", "restored").returncode == 0)
 

@@ -9,6 +9,7 @@ mod ledger;
 mod lists;
 mod loss_window;
 mod measure;
+mod mistakes;
 mod progress;
 mod settle;
 mod state;

@@ -30,7 +30,8 @@ pub(crate) use config::{VERSION_INCREMENT, live_settings};
 pub(crate) use machine::{Machine, not_simulated, only_simulated};
 pub(crate) use proxy::{Link, Mode};
 pub(crate) use setup::{
-    add_endpoint, add_keyword, describe, fail_over, named, update_namespace, wait_until_whole,
+    add_endpoint, add_endpoint_in, add_keyword, describe, fail_over, named, update_namespace,
+    wait_until_whole,
 };
 pub(crate) use tables::{Place, Value};
 

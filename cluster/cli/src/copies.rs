@@ -1,16 +1,17 @@
 //! What `meridian namespace restore` and `meridian drill rehearse` share: the source of a copy, and
 //! following its progress.
 
+mod in_place;
 pub(crate) mod preview;
 pub(crate) mod rehearse;
 pub(crate) mod restore;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::Context;
 use cluster_runtime::terminal::counted;
 use proto_failover::meridian::backup::v1::{
-    CopyInfo, CopyName, CopyState, CopyStep, Source, source::Kind,
+    CopyInfo, CopyName, CopyState, CopyStep, RepeatedActivity, Source, source::Kind,
 };
 use proto_replication::meridian::replication::v1 as wire;
 use serde::Serialize;
@@ -38,6 +39,15 @@ struct IncompleteRun {
     cause: String,
 }
 
+/// An activity that a restored run executes, although its original may have done so.
+#[derive(Debug, Serialize)]
+struct Activity {
+    activity_id: String,
+    activity_type: String,
+    /// The original has recorded its result. Otherwise it was only pending.
+    has_finished: bool,
+}
+
 /// Prints progress to standard error, without repeating itself.
 #[derive(Default)]
 pub(crate) struct ProgressLines {
@@ -51,6 +61,39 @@ impl From<wire::IncompleteRun> for IncompleteRun {
             run_id: run.run_id,
             cause: run.cause,
         }
+    }
+}
+
+impl From<RepeatedActivity> for Activity {
+    fn from(activity: RepeatedActivity) -> Self {
+        Self {
+            activity_id: activity.activity_id,
+            activity_type: activity.activity_type,
+            has_finished: activity.has_finished,
+        }
+    }
+}
+
+/// Counts activities by their type and state, for a cell of a table.
+fn activities_text(activities: &[Activity]) -> Vec<String> {
+    let mut counts = BTreeMap::<(&str, bool), usize>::new();
+    for activity in activities {
+        *counts
+            .entry((&activity.activity_type, activity.has_finished))
+            .or_default() += 1;
+    }
+    Vec::from_iter(counts.into_iter().map(|((name, has_finished), count)| {
+        let state = if has_finished { "finished" } else { "pending" };
+        format!("{name} ({count} {state})")
+    }))
+}
+
+/// Joins the parts of a cell.
+fn cell(parts: &[String], separator: &str) -> String {
+    if parts.is_empty() {
+        "-".to_owned()
+    } else {
+        parts.join(separator)
     }
 }
 
@@ -79,11 +122,11 @@ fn parse_time(text: &str) -> Result<TimeBound, &'static str> {
     }
 }
 
-fn source(kind: Kind, at: Option<TimeBound>) -> anyhow::Result<Source> {
+fn source(kind: Option<Kind>, at: Option<TimeBound>) -> anyhow::Result<Source> {
     let now = inside::now().try_into().context("cannot read the clock")?;
     let time = at.and_then(|at| at.resolve(now));
     Ok(Source {
-        kind: Some(kind),
+        kind,
         time: time.map(|time| prost_types::Timestamp {
             seconds: time.as_second(),
             nanos: time.subsec_nanosecond(),

@@ -80,7 +80,10 @@ Guide: docs/guides/back-up-a-namespace.md";
 
 pub(crate) const RESTORE: &str = "\
 Examples:
-  # Show what the backup has for ten minutes ago
+  # Undo the terminations and deletions since a time. Add --dry-run to list them first
+  meridian namespace restore --into orders --at 2027-01-03T08:15:30Z --terminated-or-deleted
+
+  # Show what a copy of the whole namespace would have for ten minutes ago
   meridian namespace restore --from s3://backups/orders --at 10m --dry-run
 
   meridian namespace restore --from s3://backups/orders --at 2027-01-03T08:15:30Z --as orders-restored
@@ -88,7 +91,7 @@ Examples:
 Exit codes:
   0  Every run was restored, or could be
   1  The request or the restore failed; repeat the command to continue
-  3  Some runs may be missing, or older than the time; the output lists them
+  3  Some runs may be missing or older than the time, or need a check; the output lists them
   4  The server at --address is unreachable
 
 Runbook: docs/runbooks/wrong-deletion.md";

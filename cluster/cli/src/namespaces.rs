@@ -86,9 +86,12 @@ pub enum NamespaceCommand {
     /// Back a namespace up continuously, check its backup, or erase a workflow from it.
     #[command(subcommand, after_help = crate::help::BACKUP)]
     Backup(backup::BackupCommand),
-    /// Copy a namespace's runs, as of a time, into a new namespace.
+    /// Undo a wrong termination or deletion, in the namespace itself or in a copy of it.
     ///
-    /// Use this after a wrong deletion or termination. The new namespace is local and paused: it
+    /// With --into, the chosen workflows continue in their own namespace from their last event
+    /// before the mistake. No open run is ever replaced, and the command can be repeated.
+    ///
+    /// With --as, all runs are copied as of a time into a new namespace. It is local and paused: it
     /// fires no timer and dispatches no task until `meridian namespace resume`. The server does the
     /// work. To follow or retry a restore, repeat the command with the same absolute time, or without
     /// --at. No namespace is ever overwritten.

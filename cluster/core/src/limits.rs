@@ -18,6 +18,12 @@ pub(crate) const COPIED_BYTES_MAX: usize = 1 << 10;
 /// The identity under which a reset ends the run that it replaces.
 pub const RESETTER: &str = "history-resetter";
 
+/// The reason with which the deletion of an open run terminates it.
+pub const DELETION_REASON: &str = "Delete workflow execution";
+
+/// The reason with which a parent's close terminates a child.
+pub const PARENT_CLOSE_REASON: &str = "by parent close policy";
+
 /// Why the server terminates a run that has lost its place to another cluster's, as Temporal words it.
 pub const VERSION_CONFLICT: &str = "Terminate Workflow Due To Version Conflict.";
 

@@ -70,34 +70,14 @@ impl MutableState {
     ) -> Result<NewRun, Refusal> {
         base.assert_invariants("before a reset");
         let mut ms = fork(base, &kept, reset, ctx)?;
-        let Some(task) = ms
-            .execution_info
-            .workflow_task
-            .as_ref()
-            .filter(|_| ms.is_running())
-        else {
+        if ms.execution_info.workflow_task.is_none() || !ms.is_running() {
             return Err(Refusal::Invalid(
                 "the reset point must directly follow a workflow task scheduled or started event"
                     .into(),
             ));
-        };
-        let started = task.started_event_id != EventId::default();
-        // The attempt that follows a failure has no event until it succeeds.
-        let is_in_history = kept.iter().flat_map(|batch| &batch.events).any(|event| {
-            event.event_id == task.scheduled_event_id.get()
-                && matches!(
-                    event.attributes,
-                    Some(Attributes::WorkflowTaskScheduledEventAttributes(_))
-                )
-        });
+        }
         let mut decision = Decision::new(&mut ms, ctx);
-        if !is_in_history {
-            decision.add_workflow_task_scheduled_event()?;
-        }
-        if !started {
-            decision.start_workflow_task(STARTED_TO_FAIL, SERVER)?;
-        }
-        fail_task(&mut decision, base, reset)?;
+        write_reset_event(&mut decision, &kept, &base.key.run_id, reset)?;
         activity::fail_started(&mut decision, |details| {
             reset_failure(&reset.reason, details)
         })?;
@@ -176,11 +156,29 @@ fn fork(
     Ok(ms)
 }
 
-fn fail_task(
+/// Writes the failure of a workflow task that records the reset, and any events that it needs first.
+pub(crate) fn write_reset_event(
     decision: &mut Decision<'_>,
-    base: &MutableState,
+    kept: &[EventBatch],
+    base_run_id: &RunId,
     reset: &Reset,
 ) -> Result<(), Refusal> {
+    let task = decision.ms.execution_info.workflow_task.as_ref();
+    let is_started = task.is_some_and(|task| task.started_event_id != EventId::default());
+    // The attempt that follows a failure has no event until it succeeds.
+    let is_in_history = kept.iter().flat_map(|batch| &batch.events).any(|event| {
+        task.is_some_and(|task| event.event_id == task.scheduled_event_id.get())
+            && matches!(
+                event.attributes,
+                Some(Attributes::WorkflowTaskScheduledEventAttributes(_))
+            )
+    });
+    if !is_in_history {
+        decision.add_workflow_task_scheduled_event()?;
+    }
+    if !is_started {
+        decision.start_workflow_task(STARTED_TO_FAIL, SERVER)?;
+    }
     let fork_event_version = decision.ms.last_version().get();
     let (scheduled, started) = match &decision.ms.execution_info.workflow_task {
         Some(task) => (task.scheduled_event_id.get(), task.started_event_id.get()),
@@ -194,7 +192,7 @@ fn fail_task(
                 cause: WorkflowTaskFailedCause::ResetWorkflow.into(),
                 failure: Some(reset_failure(&reset.reason, None)),
                 identity: reset.identity.clone(),
-                base_run_id: base.key.run_id.as_str().to_owned(),
+                base_run_id: base_run_id.as_str().to_owned(),
                 new_run_id: reset.new_run_id.as_str().to_owned(),
                 fork_event_version,
                 ..Default::default()
@@ -203,7 +201,7 @@ fn fail_task(
         .map(|_| ())
 }
 
-fn reset_failure(
+pub(crate) fn reset_failure(
     reason: &str,
     last_heartbeat_details: Option<proto_messages::temporal::api::common::v1::Payloads>,
 ) -> Failure {
@@ -220,7 +218,7 @@ fn reset_failure(
 
 /// Reapplies what came from outside: signals, updates, starts that attached themselves, and reports about children and Nexus
 /// operations that are still pending here.
-fn reapply(
+pub(crate) fn reapply(
     decision: &mut Decision<'_>,
     event: HistoryEvent,
     in_base: bool,

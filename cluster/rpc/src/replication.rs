@@ -317,6 +317,8 @@ by_shard! {
         |c, r| c.of_shard(r.shard_id);
     apply export_runs(ExportRunsRequest) -> ExportRunsResponse,
         |c, r| c.of_shard(r.shard_id);
+    apply recreate_run(RecreateRunRequest) -> RecreateRunResponse,
+        |c, r| c.of_shard(r.shard_id);
     apply import_runs(ImportRunsRequest) -> ImportRunsResponse,
         |c, r| c.of_shard(r.shard_id);
     apply activate_runs(CopiedRunsRequest) -> ActivateRunsResponse,

@@ -5,6 +5,7 @@
 
 pub(crate) mod attribute_backfill;
 mod closed_workflows;
+mod copy;
 mod executor;
 mod recover;
 mod redispatch;

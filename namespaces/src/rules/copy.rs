@@ -1,6 +1,7 @@
 //! Registering a copy of a namespace, and moving it through its stages.
 
-use proto_ids::{FormatLevel, NamespaceId, NamespaceName};
+use cluster_deployments::{Caller, Deployments, Editor, Limits, Version};
+use proto_ids::{FailoverVersion, FormatLevel, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::temporal::api::enums::v1::NamespaceState;
 use proto_replication::meridian::replication::v1::CopiedSettings;
 
@@ -28,6 +29,8 @@ pub struct NewCopy {
     pub settings: CopiedSettings,
     /// Its source and purpose.
     pub copy: NamespaceCopy,
+    /// The Worker Deployment Version that gets all traffic of its deployment.
+    pub current_version: Option<Version>,
 }
 
 /// Returns a local namespace with the original's settings.
@@ -62,7 +65,40 @@ pub fn register_copy(
     namespace.archival = Archival::default();
     (namespace.data).retain(|key, _| !PROTECTED_KEYS.contains(&key.as_str()));
     check_retention(namespace.retention, namespace.is_global, stamp)?;
+    if let Some(version) = &wanted.current_version {
+        namespace.deployments = with_current_version(&namespace.deployments, version, stamp.now)
+            .map_err(|error| Refusal::Precondition(format!("cannot test that build: {error}")))?;
+    }
     Ok(Change::of(None, namespace))
+}
+
+/// Gives the version every task queue of its deployment, so that their tasks wait for its workers.
+fn with_current_version(
+    before: &Deployments,
+    version: &Version,
+    now: Timestamp,
+) -> Result<Deployments, cluster_deployments::Error> {
+    // The original may have reached a limit, and the copy adds only one version.
+    let limits = Limits {
+        deployments: usize::MAX,
+        versions: usize::MAX,
+        task_queues: usize::MAX,
+        bytes: usize::MAX,
+    };
+    let name = &version.deployment_name;
+    let deployment = before.get(name)?;
+    let mut editor = Editor::new(before, FailoverVersion::default(), now, limits);
+    editor.ensure_version(version)?;
+    for (task_queue, kind) in deployment.versions().flat_map(|it| it.task_queues()) {
+        editor.register(version, task_queue, kind)?;
+    }
+    let caller = Caller {
+        identity: &deployment.info().manager_identity,
+        conflict_token: &[],
+    };
+    editor.set_ramp(name, "", 0.0, caller)?;
+    editor.set_current(name, &version.build_id, caller)?;
+    Ok(editor.finish())
 }
 
 /// Moves a copy to `stage`. Returns `None` if it has reached that stage already.

@@ -182,6 +182,10 @@ mutants! {
     BackupIgnoresLoss = "backup-ignores-loss",
     /// A standby forgets its changes before the backup has them.
     BackupStandbyAhead = "backup-standby-ahead",
+    /// A restored run reports to the callers of its original.
+    CopyKeepsCallers = "copy-keeps-callers",
+    /// A restore applies the parent-close policy of every closed run again.
+    CopyRepeatsClose = "copy-repeats-close",
 }
 
 #[cfg(debug_assertions)]

@@ -5,13 +5,17 @@
 
 mod cut;
 mod fill;
+mod late_children;
+mod links;
 mod pace;
 mod plan;
 mod preview;
 mod rehearsal;
 mod report;
 mod rewrite;
+mod sample;
 mod source;
+mod survey;
 
 use std::time::Duration;
 
@@ -23,7 +27,11 @@ use proto_ids::NamespaceId;
 use replication_backup_log::times;
 use tokio::time::Instant;
 
-pub(crate) use self::{plan::Plan, preview::preview};
+pub(crate) use self::{
+    cut::{is_close, reported_activity},
+    plan::Plan,
+    preview::preview,
+};
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster_archive::{Archives, uris_overlap};
 use cluster_audit::AuditLog;
-use cluster_rpc::ReplicationClient;
+use cluster_rpc::{HistoryClient, ReplicationClient};
 use cluster_runtime::{Env, Settings, Tasks};
 use namespaces::{Clusters, Manager, Registry};
 use proto_ids::{NamespaceId, Timestamp};
@@ -29,7 +29,9 @@ pub struct BackupDeps {
     pub clusters: Clusters,
     /// The owners of the shards.
     pub shards: ReplicationClient,
-    /// For the keys of runs, and for records.
+    /// Describes runs, and waits for their visibility.
+    pub history: HistoryClient,
+    /// For the keys of runs, for lists, and for records.
     pub store: Store,
     /// Records the operators' calls.
     pub audit: AuditLog,

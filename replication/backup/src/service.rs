@@ -3,6 +3,7 @@
 mod control;
 mod copies;
 mod erase;
+mod pages;
 
 use cluster_audit::{Action, Actor};
 use cluster_rpc::{origin, status};
@@ -10,7 +11,8 @@ use cluster_runtime::TaskKind;
 use proto_failover::meridian::backup::v1::{
     BackupControl, ControlBackupRequest, ControlBackupResponse, CopyInfo, CopyName, CopyOptions,
     EraseWorkflowRequest, Erasure, PrepareBackupRequest, PrepareBackupResponse,
-    PreviewRestoreRequest, RestorePreview, Source, StartCopyRequest, source::Kind,
+    PreviewRestoreRequest, RestorePreview, RestoreWorkflowsRequest, Source, StartCopyRequest,
+    WorkflowRestore, source::Kind,
 };
 use proto_failover_service::meridian::backup::v1::backup_service_server::BackupService;
 use tokio::sync::mpsc;
@@ -21,6 +23,7 @@ use crate::{
     copy::{self, Plan},
     deps::BackupDeps,
     error::{Error, Result, in_storage_time},
+    in_place,
 };
 
 /// Implements `BackupService`.
@@ -155,10 +158,50 @@ impl BackupService for Backups {
                     biased;
                     () = sender.closed() => {}
                     preview = copy::preview(&deps, plan, report) => {
-                        // This fails only if the caller is gone.
-                        let _ = sender.send(preview.map_err(Status::from)).await;
+                        let preview = preview.map(|(counts, runs)| {
+                            (counts, if message.lists_runs { runs } else { Vec::new() })
+                        });
+                        let page = |runs| RestorePreview { fraction: 1.0, runs, ..RestorePreview::default() };
+                        pages::send(&sender, preview, page).await;
                     }
                 }
+            });
+        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+    }
+
+    async fn restore_workflows(
+        &self,
+        request: Request<RestoreWorkflowsRequest>,
+    ) -> std::result::Result<Response<BoxStream<WorkflowRestore>>, Status> {
+        let actor = actor(&request);
+        let message = request.into_inner();
+        check_text(&[&message.namespace])?;
+        check_no_secret(source_text(message.source.as_ref()))?;
+        let (sender, receiver) = mpsc::channel(1);
+        let deps = self.0.clone();
+        // It continues without its caller, so that no family of workflows stays half restored.
+        self.0
+            .tasks
+            .spawn(TaskKind::Stream, "restore-workflows", async move {
+                let report = |progress: WorkflowRestore| {
+                    let _ = sender.try_send(Ok(progress));
+                };
+                let restore = Box::pin(in_place::restore(&deps, &message, &actor, &report));
+                let restored = if message.dry_run {
+                    restore.await
+                } else {
+                    let target = in_place::describe_request(&message);
+                    let action = action("RestoreWorkflows", &message.namespace, target);
+                    audited(&deps, &actor, action, restore, |(_, all)| {
+                        in_place::brief(all)
+                    })
+                    .await
+                };
+                let page = |workflows| WorkflowRestore {
+                    workflows,
+                    ..WorkflowRestore::default()
+                };
+                pages::send(&sender, restored, page).await;
             });
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }

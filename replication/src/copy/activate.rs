@@ -6,18 +6,21 @@ use cluster_core::{
 use cluster_shard::{Shard, Txn};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::{RunId, Timestamp};
-use proto_replication::meridian::replication::v1::{ActivateRunsResponse, CopiedRunsRequest};
+use proto_replication::meridian::replication::v1::{
+    ActivateRunsResponse, CopiedRunsRequest, LateChild,
+};
 use tonic::Status;
 
 use super::{
     rehearsal,
-    transaction::{CONCURRENCY, CopyError, fill, run_key},
+    transaction::{CONCURRENCY, CopyError, fill, run_key, wire_key},
 };
 
 enum Activated {
     Open,
     Closed,
     Missing,
+    Late(Box<LateChild>),
 }
 
 /// Orders the runs of a workflow id. The greatest is the current one, whichever is activated first.
@@ -45,9 +48,10 @@ pub(crate) async fn activate(
     shard: &Shard,
     request: CopiedRunsRequest,
 ) -> Result<ActivateRunsResponse, Status> {
-    let runs = Vec::from_iter(request.runs.into_iter().map(|key| async move {
-        let key = run_key(key);
-        let activate = async |txn: &mut Txn| activate_run(txn, &key.run_id).await;
+    let request = &request;
+    let runs = Vec::from_iter(request.runs.iter().map(|key| async move {
+        let key = run_key(key.clone());
+        let activate = async |txn: &mut Txn| activate_run(txn, &key.run_id, request).await;
         fill(shard, &key, activate).await
     }));
     let runs = stream::iter(runs).buffer_unordered(CONCURRENCY);
@@ -58,13 +62,19 @@ pub(crate) async fn activate(
             Ok(Activated::Open) => response.open_runs += 1,
             Ok(Activated::Closed) => response.closed_runs += 1,
             Ok(Activated::Missing) => {}
+            Ok(Activated::Late(child)) => response.late_children.push(*child),
             Err(rejected) => response.rejected.push(rejected),
         }
     }
     Ok(response)
 }
 
-async fn activate_run(txn: &mut Txn, run_id: &RunId) -> Result<Activated, CopyError> {
+async fn activate_run(
+    txn: &mut Txn,
+    run_id: &RunId,
+    request: &CopiedRunsRequest,
+) -> Result<Activated, CopyError> {
+    let copy_time = txn.namespace().copy.as_ref().map(|copy| copy.time);
     let Some(run) = txn.peek(run_id).await? else {
         return Ok(Activated::Missing);
     };
@@ -72,6 +82,14 @@ async fn activate_run(txn: &mut Txn, run_id: &RunId) -> Result<Activated, CopyEr
     if rank.is_open && !run.execution_info.zombie {
         // An earlier attempt has activated it.
         return Ok(Activated::Open);
+    }
+    if let Some(parent) = run.start.parent.as_ref().filter(|_| !request.have_parents)
+        && copy_time < Some(rank.start_time)
+    {
+        return Ok(Activated::Late(Box::new(LateChild {
+            child: Some(wire_key(&run.key)),
+            parent: Some(wire_key(&parent.key)),
+        })));
     }
     let other = match txn.current_run().await?.filter(|other| other != run_id) {
         Some(other) => txn.peek(&other).await?.map(Rank::of),
@@ -86,7 +104,7 @@ async fn activate_run(txn: &mut Txn, run_id: &RunId) -> Result<Activated, CopyEr
         }
         Some(other) if rank <= other => {}
         _ if txn.namespace().is_rehearsal() => {
-            return rehearsal::dispatch(txn, run_id)
+            return rehearsal::dispatch(txn, run_id, request.tested_version.as_ref())
                 .await
                 .map(|()| Activated::Open);
         }

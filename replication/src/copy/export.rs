@@ -1,13 +1,13 @@
 //! Reads the durable events of runs, from the caches where they have them.
 
-use cluster_core::{BranchToken, MutableState};
+use cluster_core::{BranchToken, MutableState, component::activity::Pause};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::future::try_join_all;
 use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::time::{self, duration_to_proto};
 use proto_replication::meridian::replication::v1::{
-    ExportRunsRequest, ExportRunsResponse, ExportedRun, HistoryEnd, RecordKind, RunRecord,
-    RunState, RunToExport,
+    ChangedActivity, ExportRunsRequest, ExportRunsResponse, ExportedRun, HistoryEnd, RecordKind,
+    RunRecord, RunState, RunToExport,
 };
 use replication_peer::wire;
 use tonic::Status;
@@ -119,6 +119,7 @@ fn snapshot(run: &MutableState, omit_closed_by: Option<Timestamp>) -> Found {
         record: RunRecord {
             state,
             skipped_time: (!skipped.is_zero()).then(|| duration_to_proto(skipped)),
+            changed_activities: changed_activities(run),
             ..record(&run.key, RecordKind::Events)
         },
         branch: run.versions.current().branch.clone(),
@@ -126,6 +127,15 @@ fn snapshot(run: &MutableState, omit_closed_by: Option<Timestamp>) -> Found {
         history_bytes: run.execution_info.history_size,
         is_open: run.is_running(),
         has_started_task: run.has_started_workflow_task(),
+    }))
+}
+
+fn changed_activities(run: &MutableState) -> Vec<ChangedActivity> {
+    let changed = (run.activities.values()).filter(|it| 0 < it.changes || it.pause.is_some());
+    Vec::from_iter(changed.map(|activity| ChangedActivity {
+        scheduled_event_id: activity.scheduled_event_id.get(),
+        pause: activity.pause.as_ref().map(Pause::to_replica),
+        options: Some(activity.options()),
     }))
 }
 

@@ -1,11 +1,14 @@
 //! Adds the events of records to the runs of a copy.
 
-use cluster_core::{BranchToken, Delta, Durability, EventBatch, MutableState, Transition};
+use cluster_core::{
+    BranchToken, Delta, Durability, EventBatch, MutableState, Transition,
+    component::activity::Pause,
+};
 use cluster_shard::{CurrentChange, Shard, Txn};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::{EventId, RunKey};
 use proto_replication::meridian::replication::v1::{
-    ImportRunsRequest, ImportRunsResponse, IncompleteRun, RecordKind, RunRecord,
+    ChangedActivity, ImportRunsRequest, ImportRunsResponse, IncompleteRun, RecordKind, RunRecord,
 };
 use replication_peer::wire;
 use tonic::Status;
@@ -175,8 +178,30 @@ fn apply(
         run.suppress();
     }
     let state = record.state.as_ref().map(wire::non_history_from_wire);
-    if let Some(changed) = state.and_then(|state| run.sync_non_history(state)) {
+    let synced = state.and_then(|state| run.sync_non_history(state));
+    for changed in synced
+        .into_iter()
+        .chain(restore_activities(run, record, limits))
+    {
         delta.get_or_insert_default().merge(changed);
     }
     Ok(delta)
+}
+
+/// Gives the run's activities their recorded pauses and options, and returns the changes.
+pub(super) fn restore_activities(
+    run: &mut MutableState,
+    record: &RunRecord,
+    limits: &cluster_core::Limits,
+) -> Vec<Delta> {
+    let restore = |activity: &ChangedActivity| {
+        let pause = activity.pause.clone().map(Pause::from_replica);
+        let options = activity.options.as_ref()?;
+        run.restore_activity(activity.scheduled_event_id.into(), pause, options, limits)
+    };
+    record
+        .changed_activities
+        .iter()
+        .filter_map(restore)
+        .collect()
 }

@@ -9,6 +9,7 @@ use cluster_shard::{ReadError, Shard, Txn};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::api::{
+    deployment::v1::WorkerDeploymentVersion,
     enums::v1::EventType,
     failure::v1::Failure,
     history::v1::{HistoryEvent, history_event::Attributes},
@@ -30,7 +31,11 @@ const FAILURE_CHARS_MAX: usize = 500;
 
 /// Drops the events that no worker has processed, and schedules a workflow task. A run that cannot
 /// be replayed stays a zombie.
-pub(super) async fn dispatch(txn: &mut Txn, run_id: &RunId) -> Result<(), CopyError> {
+pub(super) async fn dispatch(
+    txn: &mut Txn,
+    run_id: &RunId,
+    tested: Option<&WorkerDeploymentVersion>,
+) -> Result<(), CopyError> {
     let context = txn.decision_context();
     let context = context.borrowed();
     let Some(before) = txn.peek(run_id).await? else {
@@ -45,7 +50,11 @@ pub(super) async fn dispatch(txn: &mut Txn, run_id: &RunId) -> Result<(), CopyEr
     };
     let branch = history.branch.fork(context.seed.uuid(0), next);
     let (mut run, _) = MutableState::replay(key, branch.clone(), kept, context.limits)?;
-    if !run.is_running() || run.is_paused() {
+    let pinned = run.version_directive().and_then(|it| it.pinned);
+    let is_for_other_version = pinned
+        .zip(tested)
+        .is_some_and(|(pinned, tested)| pinned != *tested);
+    if !run.is_running() || run.is_paused() || is_for_other_version {
         return Ok(());
     }
     // The run keeps its first branch, so that its deletion removes those events too.
@@ -196,6 +205,8 @@ async fn events_since_last_copied_task(
 /// Takes the result from the events of the rehearsal's workflow task. Later tasks are ignored.
 fn judge(replay: &mut Replay, events: &[HistoryEvent]) {
     let mut failure = None;
+    // A client's request to the copy gives the worker a reason to respond with commands.
+    let mut has_input = false;
     for event in events {
         match (&event.attributes, replay.state()) {
             (Some(Attributes::WorkflowTaskStartedEventAttributes(_)), ReplayState::Waiting) => {
@@ -217,6 +228,17 @@ fn judge(replay: &mut Replay, events: &[HistoryEvent]) {
             (Some(Attributes::WorkflowTaskScheduledEventAttributes(_)), ReplayState::Replayed) => {
                 return;
             }
+            (Some(Attributes::WorkflowTaskScheduledEventAttributes(_)), _) => {}
+            (Some(Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(_)), _) => {
+                has_input = true;
+            }
+            (_, ReplayState::Replayed) if !has_input && is_progress(event.event_type()) => {
+                let kind = event.event_type();
+                failure = Some(format!(
+                    "the history has no new events, but the worker's response caused {kind:?}"
+                ));
+            }
+            (_, ReplayState::Waiting) => has_input = true,
             _ => {}
         }
         if let Some(build_id) = build_of(event) {
@@ -228,6 +250,17 @@ fn judge(replay: &mut Replay, events: &[HistoryEvent]) {
             return;
         }
     }
+}
+
+/// Whether the event shows that the workflow's code has left the point at which it was waiting.
+fn is_progress(kind: EventType) -> bool {
+    use EventType as T;
+    let closes = [
+        T::WorkflowExecutionCompleted,
+        T::WorkflowExecutionCanceled,
+        T::WorkflowExecutionContinuedAsNew,
+    ];
+    is_command(kind) || closes.contains(&kind)
 }
 
 fn explain(failure: Option<&Failure>, otherwise: &str) -> String {
@@ -278,6 +311,39 @@ mod tests {
         let kept = until_last_processed(batches.collect());
         let events = kept.iter().flat_map(|batch| &batch.events);
         events.map(HistoryEvent::event_type).collect()
+    }
+
+    #[test]
+    fn a_command_fails_a_replay_unless_the_worker_had_new_input() {
+        let state = |has_signal: bool, last: EventType| {
+            let started = Attributes::WorkflowTaskStartedEventAttributes(Default::default());
+            let completed = Attributes::WorkflowTaskCompletedEventAttributes(Default::default());
+            let signal = has_signal.then_some((WorkflowExecutionSignaled, None));
+            let task = [
+                (WorkflowTaskStarted, Some(started)),
+                (WorkflowTaskCompleted, Some(completed)),
+            ];
+            let events = signal.into_iter().chain(task).chain([(last, None)]);
+            let events = Vec::from_iter(events.map(|(kind, attributes)| HistoryEvent {
+                event_type: kind.into(),
+                attributes,
+                ..HistoryEvent::default()
+            }));
+            let mut replay = Replay::default();
+            replay.set_state(ReplayState::Waiting);
+            judge(&mut replay, &events);
+            replay.state()
+        };
+        assert_eq!(
+            state(false, WorkflowExecutionCompleted),
+            ReplayState::Failed
+        );
+        assert_eq!(state(false, ActivityTaskScheduled), ReplayState::Failed);
+        assert_eq!(
+            state(false, WorkflowExecutionSignaled),
+            ReplayState::Replayed
+        );
+        assert_eq!(state(true, ActivityTaskScheduled), ReplayState::Replayed);
     }
 
     #[test]

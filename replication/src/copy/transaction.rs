@@ -78,3 +78,11 @@ pub(super) fn incomplete(key: &RunKey, cause: String) -> IncompleteRun {
 pub(super) fn run_key(key: ShardRunKey) -> RunKey {
     RunKey::new(key.namespace_id, key.workflow_id, key.run_id)
 }
+
+pub(super) fn wire_key(key: &RunKey) -> ShardRunKey {
+    ShardRunKey {
+        namespace_id: key.namespace_id.to_string(),
+        workflow_id: key.workflow_id.to_string(),
+        run_id: key.run_id.to_string(),
+    }
+}

@@ -15,8 +15,9 @@ use proto_replication::meridian::replication::v1::{
     ImportRunsResponse, ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
     ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
     ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
-    PollShardChangesResponse, RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest,
-    RepeatDeletionsResponse, UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
+    PollShardChangesResponse, RecreateRunRequest, RecreateRunResponse, RepairRunRequest,
+    RepairRunResponse, RepeatDeletionsRequest, RepeatDeletionsResponse, UnfreezeNamespaceRequest,
+    UnfreezeNamespaceResponse, UnreplicatedRun,
 };
 use proto_services::meridian::replication::v1::replication_apply_service_server::ReplicationApplyService;
 use replication_peer::wire;
@@ -334,6 +335,15 @@ impl ReplicationApplyService for ReplicationHost {
         let request = request.into_inner();
         let shard = self.shard(request.shard_id).await?;
         copy::export(&shard, request).await.map(Response::new)
+    }
+
+    async fn recreate_run(
+        &self,
+        request: Request<RecreateRunRequest>,
+    ) -> Result<Response<RecreateRunResponse>, Status> {
+        let request = request.into_inner();
+        let shard = self.shard(request.shard_id).await?;
+        copy::recreate(&shard, request).await.map(Response::new)
     }
 
     async fn import_runs(

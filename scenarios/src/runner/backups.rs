@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// How long a backup may take to reach the present, and a restore to finish.
-const RESTORED_WITHIN: Duration = Duration::from_secs(120);
+pub(super) const RESTORED_WITHIN: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Course<'_> {
@@ -35,6 +35,7 @@ impl Course<'_> {
             let restores = self.restore_all(case).await;
             let restores = restores.map_err(|error| format!("{error:#}"));
             self.judgements.push(check::restores_match(case, restores));
+            self.check_mistakes(case).await;
         }
     }
 
@@ -161,7 +162,7 @@ async fn restore(
             kind: Some(Kind::BackupUri(uri.to_owned())),
             time: at.map(|at| time::to_proto(at.get())),
         }),
-        options: None,
+        ..StartCopyRequest::default()
     };
     let copy = fill(side, request).await;
     let copy = copy.with_context(|| format!("cannot restore {uri} as {name}"))?;
@@ -189,7 +190,7 @@ async fn restore(
 }
 
 /// Repeats the request while it is refused, because the bucket fails and the backup lags.
-async fn fill(side: &Side, request: StartCopyRequest) -> anyhow::Result<CopyInfo> {
+pub(super) async fn fill(side: &Side, request: StartCopyRequest) -> anyhow::Result<CopyInfo> {
     let deadline = Instant::now() + RESTORED_WITHIN;
     let mut client = side.backups();
     let mut has_started = false;

@@ -83,6 +83,13 @@ impl Cluster {
         let mut settings = plan.world.settings.clone();
         let witness = plan.witness.map(|at| at.to_string().into());
         settings.extend(witness.map(|at| ("system.witnessAddress".to_owned(), at)));
+        if plan.world.backup {
+            // The check of restores gives a run relatives in another namespace.
+            settings.insert(
+                "system.enableCrossNamespaceCommands".to_owned(),
+                true.into(),
+            );
+        }
         let live_settings = (!settings.is_empty()).then(|| plan.dir.join(LIVE_SETTINGS));
         if let Some(path) = &live_settings {
             std::fs::write(path, config::live_settings(&settings))?;

@@ -169,8 +169,18 @@ pub(crate) async fn add_endpoint(
     name: &str,
     task_queue: &str,
 ) -> anyhow::Result<()> {
+    add_endpoint_in(connections, name, NAMESPACE, task_queue).await
+}
+
+/// Like [`add_endpoint`], for any namespace.
+pub(crate) async fn add_endpoint_in(
+    connections: &Connections,
+    name: &str,
+    namespace: &str,
+    task_queue: &str,
+) -> anyhow::Result<()> {
     let worker = Worker {
-        namespace: NAMESPACE.to_owned(),
+        namespace: namespace.to_owned(),
         task_queue: task_queue.to_owned(),
     };
     let target = Some(EndpointTarget {

@@ -3,10 +3,13 @@
 use std::process::ExitCode;
 
 use cluster_runtime::terminal::counted;
-use proto_failover::meridian::backup::v1::{PreviewRestoreRequest, RestorePreview};
+use proto_failover::meridian::backup::v1::{PreviewRestoreRequest, PreviewedRun, RestorePreview};
 use serde::Serialize;
 
-use super::{CALL_TIMEOUT, IncompleteRun, MESSAGE_TIMEOUT, ProgressLines, caveat_lines};
+use super::{
+    Activity, CALL_TIMEOUT, IncompleteRun, MESSAGE_TIMEOUT, ProgressLines, activities_text,
+    caveat_lines, cell,
+};
 use crate::{Format, UNKNOWN, backup_gap::Gap, connect::Server, output};
 
 /// The gaps that the text form names.
@@ -32,6 +35,26 @@ struct Preview {
     incomplete_runs: i64,
     incomplete: Vec<IncompleteRun>,
     warnings: Vec<String>,
+    /// Every open run that would repeat work, or has a link to something that is not in the restore.
+    runs: Vec<Run>,
+}
+
+#[derive(Debug, Serialize)]
+struct Run {
+    workflow_id: String,
+    run_id: String,
+    workflow_type: String,
+    activities: Vec<Activity>,
+    has_closed_since: bool,
+    links: Vec<Link>,
+}
+
+#[derive(Debug, Serialize)]
+struct Link {
+    /// `parent`, `child`, `workflow`, `callback`, `nexus_operation` or `missing_child`.
+    kind: String,
+    target: String,
+    waits_forever: bool,
 }
 
 pub(super) async fn run(
@@ -45,6 +68,7 @@ pub(super) async fn run(
         .await;
     let mut messages = messages.map_err(failed)?.into_inner();
     let mut lines = ProgressLines::default();
+    let mut runs = Vec::new();
     while let Some(message) = server
         .within(MESSAGE_TIMEOUT, messages.message())
         .await
@@ -52,9 +76,13 @@ pub(super) async fn run(
     {
         if !message.is_complete {
             lines.show(format!("reading: {} %", (message.fraction * 100.0).floor()));
+            runs.extend(message.runs.into_iter().map(Run::from));
             continue;
         }
-        let preview = Preview::from(message);
+        let preview = Preview {
+            runs,
+            ..Preview::from(message)
+        };
         format.print(&preview, describe)?;
         return Ok(ExitCode::from(if preview.incomplete_runs == 0 {
             0
@@ -66,7 +94,8 @@ pub(super) async fn run(
 }
 
 fn describe(preview: &Preview) -> Vec<String> {
-    let mut lines = Vec::new();
+    // The table can be long, so the counts follow it.
+    let mut lines = run_lines(&preview.runs);
     if let (Some(earliest), Some(latest)) = (&preview.earliest_time, &preview.latest_time) {
         lines.push(format!(
             "The backup can restore any time from {earliest} to {latest}."
@@ -114,6 +143,37 @@ fn describe(preview: &Preview) -> Vec<String> {
     lines
 }
 
+fn run_lines(runs: &[Run]) -> Vec<String> {
+    if runs.is_empty() {
+        return Vec::new();
+    }
+    let rows = runs.iter().map(|run| {
+        let mut repeats = activities_text(&run.activities);
+        repeats.extend(run.has_closed_since.then(|| "its close".to_owned()));
+        let links = Vec::from_iter(run.links.iter().map(|link| {
+            let wait = if link.waits_forever {
+                " (waits for ever)"
+            } else {
+                ""
+            };
+            format!("{} {}{wait}", link.kind.replace('_', " "), link.target)
+        }));
+        vec![
+            run.workflow_id.clone(),
+            run.run_id.clone(),
+            run.workflow_type.clone(),
+            cell(&repeats, ", "),
+            cell(&links, ", "),
+        ]
+    });
+    let mut lines = output::table(
+        &["workflow", "run", "type", "would repeat", "detached links"],
+        rows,
+    );
+    lines.push(String::new());
+    lines
+}
+
 /// Names the latest gaps.
 fn gap_lines(gaps: &[Gap]) -> Vec<String> {
     if gaps.is_empty() {
@@ -152,6 +212,25 @@ impl From<RestorePreview> for Preview {
             incomplete_runs: wire.incomplete_count,
             incomplete: wire.incomplete.into_iter().map(Into::into).collect(),
             warnings: wire.warnings,
+            runs: Vec::new(),
+        }
+    }
+}
+
+impl From<PreviewedRun> for Run {
+    fn from(run: PreviewedRun) -> Self {
+        let links = run.links.into_iter().map(|link| Link {
+            kind: output::enum_name(link.kind().as_str_name(), "RUN_LINK_KIND_"),
+            target: link.target,
+            waits_forever: link.waits_forever,
+        });
+        Self {
+            workflow_id: run.workflow_id,
+            run_id: run.run_id,
+            workflow_type: run.workflow_type,
+            activities: run.activities.into_iter().map(Activity::from).collect(),
+            has_closed_since: run.has_closed_since,
+            links: links.collect(),
         }
     }
 }

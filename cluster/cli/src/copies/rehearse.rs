@@ -11,7 +11,10 @@ use proto_failover::meridian::backup::v1::{
     CopyInfo, CopyOptions, CopyState, RehearsalOptions, StartCopyRequest, source::Kind,
 };
 use proto_messages::{
-    temporal::api::operatorservice::v1::DeleteNamespaceRequest, time::duration_to_proto,
+    temporal::api::{
+        deployment::v1::WorkerDeploymentVersion, operatorservice::v1::DeleteNamespaceRequest,
+    },
+    time::duration_to_proto,
 };
 use tonic::Code;
 
@@ -37,7 +40,11 @@ pub struct RehearseArgs {
     /// Name of the copy, to which the test workers connect. The default is NAMESPACE-rehearsal.
     #[arg(long = "as", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub name: Option<String>,
-    /// Share of the open runs to copy, from 1% to 100%.
+    /// With Worker Versioning: the version that gets all tasks of its deployment in the copy. Runs
+    /// that are pinned to another version are skipped.
+    #[arg(long, value_name = "DEPLOYMENT:BUILD_ID", value_parser = parse_version)]
+    pub build: Option<WorkerDeploymentVersion>,
+    /// Share of the open runs to copy, from 1% to 100%. Every workflow type gets at least one run.
     #[arg(long, value_name = "PERCENT", default_value = "100%", value_parser = parse_percent)]
     pub sample: u32,
     /// End the rehearsal when no run has had a result for this long.
@@ -72,11 +79,13 @@ async fn run(mut args: RehearseArgs) -> anyhow::Result<ExitCode> {
         Some(uri) => Kind::BackupUri(uri.clone()),
         None => Kind::Namespace(args.namespace.to_string()),
     };
+    let has_build = args.build.is_some();
     let request = StartCopyRequest {
         namespace: (args.name).unwrap_or_else(|| format!("{}-rehearsal", args.namespace)),
-        source: Some(super::source(kind, args.at)?),
+        source: Some(super::source(Some(kind), args.at)?),
         options: Some(CopyOptions {
             skip_damaged: false,
+            keep_callers: false,
             runs_per_second: args.rate,
             rehearsal: Some(RehearsalOptions {
                 sample_percent: args.sample,
@@ -84,6 +93,7 @@ async fn run(mut args: RehearseArgs) -> anyhow::Result<ExitCode> {
                 in_active_cluster: args.in_active_cluster,
             }),
         }),
+        tested_version: args.build,
     };
     if args.global.connect.reason.is_empty() {
         // In the audit log, it tells the removal of the copy from the deletion of a real namespace.
@@ -95,6 +105,16 @@ async fn run(mut args: RehearseArgs) -> anyhow::Result<ExitCode> {
         .await;
     let started = started.map_err(|status| server.backup_error("start the rehearsal", status))?;
     let started = started.into_inner();
+    // An older server ignores the field, and would test another build.
+    if has_build
+        && started
+            .progress
+            .as_ref()
+            .is_none_or(|it| it.tested_version.is_none())
+    {
+        remove(&server, &started).await;
+        anyhow::bail!("--build needs Meridian 0.7.0 or later on the server");
+    }
     tell!(
         "copying the open runs of {}; start your test workers for the namespace {} at {}",
         started.source_namespace,
@@ -145,6 +165,19 @@ async fn remove(server: &Server, copy: &CopyInfo) {
             copy.namespace,
             status.message()
         ),
+    }
+}
+
+/// A deployment's name contains neither separator.
+fn parse_version(text: &str) -> Result<WorkerDeploymentVersion, &'static str> {
+    match text.split_once([':', '.']) {
+        Some((name, build_id)) if !name.is_empty() && !build_id.is_empty() => {
+            Ok(WorkerDeploymentVersion {
+                deployment_name: name.to_owned(),
+                build_id: build_id.to_owned(),
+            })
+        }
+        _ => Err("expected a Worker Deployment's name and a build ID, such as orders:v42"),
     }
 }
 

@@ -5,20 +5,22 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args, builder::NonEmptyStringValueParser};
 use cluster_runtime::terminal::{counted, shell_option};
 use proto_failover::meridian::backup::v1::{
-    CopyInfo, CopyName, CopyOptions, CopyState, PreviewRestoreRequest, StartCopyRequest,
-    source::Kind,
+    CopyInfo, CopyName, CopyOptions, CopyState, PreviewRestoreRequest, RestoreWorkflowsRequest,
+    StartCopyRequest, source::Kind,
 };
 use serde::Serialize;
 
 use super::{
-    CALL_TIMEOUT, IncompleteRun, ProgressLines, caveat_lines, copying_line, follow, parse_time,
-    preview,
+    CALL_TIMEOUT, IncompleteRun, ProgressLines, caveat_lines, copying_line, follow,
+    in_place::{self, InPlaceArgs},
+    parse_time, preview,
 };
 use crate::{GlobalArgs, UNKNOWN, output, time_bound::TimeBound};
 
 /// The options of a restore.
 #[derive(Clone, Debug, Args)]
-#[command(group(ArgGroup::new("source").required(true)))]
+#[command(group(ArgGroup::new("source")))]
+#[command(group(ArgGroup::new("origin").args(["from", "from_namespace", "into"]).required(true).multiple(true)))]
 pub struct RestoreArgs {
     /// URI of the backup: file:///PATH, s3://BUCKET/PATH or gs://BUCKET/PATH. The server reads it.
     #[arg(long, group = "source", value_name = "URI", value_parser = NonEmptyStringValueParser::new())]
@@ -31,10 +33,17 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     pub at: Option<TimeBound>,
     /// Name of the new namespace.
-    #[arg(long = "as", value_name = "NAME", required_unless_present = "dry_run", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long = "as", value_name = "NAME", required_unless_present_any = ["dry_run", "into"], value_parser = NonEmptyStringValueParser::new())]
     pub name: Option<String>,
-    /// Show the range of times, the number of runs and the work that would be repeated. It reads and
-    /// checks the backup, and changes nothing.
+    /// The workflows that are put back into their own namespace.
+    #[command(flatten)]
+    pub in_place: InPlaceArgs,
+    /// With --as: the original namespace is gone for good, so the restored runs keep their callbacks
+    /// and their started Nexus operations.
+    #[arg(long, conflicts_with_all = ["into", "from_namespace"])]
+    pub keep_callers: bool,
+    /// List the runs, and the work that they would repeat. It reads and checks the backup, and
+    /// changes nothing.
     #[arg(long)]
     pub dry_run: bool,
     /// Continue after a missing or damaged object, and list its runs as incomplete.
@@ -75,11 +84,18 @@ struct Restored {
 }
 
 pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
-    let kind = match args.from {
-        Some(uri) => Kind::BackupUri(uri),
-        None => Kind::Namespace(args.from_namespace.unwrap_or_default()),
-    };
+    let kind = (args.from.map(Kind::BackupUri)).or(args.from_namespace.map(Kind::Namespace));
     let source = super::source(kind, args.at)?;
+    if let Some(namespace) = args.in_place.into.clone() {
+        let request = RestoreWorkflowsRequest {
+            namespace,
+            source: Some(source),
+            selection: Some(args.in_place.selection()?),
+            dry_run: args.dry_run,
+            skip_damaged: args.skip_damaged,
+        };
+        return in_place::run(&args.global, request).await;
+    }
     let server = args.global.connect.connect().await?;
     let namespace = args.name.unwrap_or_default();
     if args.dry_run {
@@ -87,6 +103,7 @@ pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             source: Some(source),
             skip_damaged: args.skip_damaged,
             namespace,
+            lists_runs: true,
         };
         return preview::run(&server, request, args.global.output).await;
     }
@@ -97,7 +114,9 @@ pub(crate) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             skip_damaged: args.skip_damaged,
             runs_per_second: args.rate.unwrap_or(0),
             rehearsal: None,
+            keep_callers: args.keep_callers,
         }),
+        tested_version: None,
     };
     let started = server
         .within(CALL_TIMEOUT, server.backup().start_copy(request))

@@ -6,7 +6,7 @@ use proto_messages::meridian::history::v1::{DeleteWorkflowExecutionRequest, Empt
 use proto_messages::temporal::api::enums::v1::CallbackState;
 use tonic::Status;
 
-use cluster_core::{Durability, Transition};
+use cluster_core::{DELETION_REASON, Durability, Transition};
 use cluster_shard::Shard;
 
 use crate::{api, change, engine::Engine, error};
@@ -23,10 +23,7 @@ pub async fn delete(
     }
     let decided = engine.change_once(&key, request.gateway_attempt, |ms, ctx| {
         let mut transition = if ms.is_running() && !ms.execution_info.zombie {
-            ms.handle(
-                change::terminate("Delete workflow execution".to_owned()),
-                ctx,
-            )?
+            ms.handle(change::terminate(DELETION_REASON.to_owned()), ctx)?
         } else {
             Transition {
                 durability: Durability::Durable,

@@ -158,7 +158,7 @@ async fn initiated(
 /// The name of a namespace that a run acts on; `None` when there is none with this id that it may act on.
 ///
 /// Commands are checked for where they act, but events also come from other clusters. So a run reaches only namespaces that
-/// every cluster which could have written its history shares anyway.
+/// every cluster which could have written its history shares anyway. A paused copy reaches no other namespace.
 pub async fn namespace_name(
     deps: &ExecutorDeps,
     run: &RunKey,
@@ -171,7 +171,9 @@ pub async fn namespace_name(
         })
     };
     let found = (find(&run.namespace_id).await?).zip(find(&NamespaceId::new(id)).await?);
-    let reached =
-        found.filter(|(own, other)| own.clusters.iter().all(|c| other.clusters.contains(c)));
+    let reached = found.filter(|(own, other)| {
+        own.clusters.iter().all(|c| other.clusters.contains(c))
+            && (own.id == other.id || !own.is_inert_copy())
+    });
     Ok(reached.map(|(_, other)| other.name.to_string()))
 }

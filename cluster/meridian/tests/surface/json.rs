@@ -61,6 +61,7 @@ const DOCUMENTS: &[Document] = &[
     ("namespace rejoin",          "$",            "Plan",     "cluster/cli/src/namespaces/rejoin.rs"),
     ("namespace restore",         "$",            "Restored", "cluster/cli/src/copies/restore.rs"),
     ("namespace restore --dry-run", "$",          "Preview",  "cluster/cli/src/copies/preview.rs"),
+    ("namespace restore --into",  "$",            "Report",   "cluster/cli/src/copies/in_place.rs"),
     ("namespace resume",          "$",            "Restored", "cluster/cli/src/copies/restore.rs"),
     ("namespace switchover",      "$",            "Report",   "cluster/cli/src/namespaces/switchover.rs"),
     ("namespace update",          "$",            "Shown",    "cluster/cli/src/namespaces.rs"),

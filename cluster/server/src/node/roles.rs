@@ -355,7 +355,7 @@ fn worker(
     replication::namespaces::start(deps, &jobs);
     failover::start_jobs(context, membership, &jobs);
     replication::recovery::start(recovery(context), &jobs);
-    context.start_backup_jobs(&clients.replication, &jobs, &tasks);
+    context.start_backup_jobs(clients, &jobs, &tasks);
     let deps = ResyncDeps {
         store: VerificationStore::new(context.store.queue.clone()),
         remotes: context.remotes().for_bulk(),
@@ -458,6 +458,6 @@ fn frontend(
         PUBLIC_MESSAGE_BYTES_MAX
     ));
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);
-    context.mount_backups(&clients.replication, &mut mount, tasks);
+    context.mount_backups(clients, &mut mount, tasks);
     running.routes.insert(Role::Frontend, mount);
 }

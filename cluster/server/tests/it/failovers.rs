@@ -12,6 +12,7 @@ mod plans;
 mod preflight;
 mod readiness;
 mod records;
+mod restores;
 mod stock_update;
 mod stuck_run;
 

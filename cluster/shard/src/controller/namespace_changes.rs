@@ -75,14 +75,17 @@ impl Shards {
         let mut changed = registry.watch_paced();
         let mut known: HashMap<NamespaceId, (FailoverVersion, bool)> = HashMap::default();
         let mut known_standbys = HashMap::default();
+        let mut known_stages = HashMap::default();
         let mut known_timeouts = HashMap::default();
         loop {
             let synchronous = registry.synchronous();
             let standbys =
                 (synchronous.iter()).map(|(id, n)| (id.clone(), n.confirming_standby().cloned()));
             let standbys: HashMap<_, _> = standbys.collect();
-            let now: HashMap<_, _> = registry
-                .all()
+            let all = registry.all();
+            let stages = (all.iter()).filter_map(|n| Some((n.id.clone(), n.copy.as_ref()?.stage)));
+            let stages: HashMap<_, _> = stages.collect();
+            let now: HashMap<_, _> = all
                 .into_iter()
                 .map(|n| {
                     (
@@ -93,12 +96,14 @@ impl Shards {
                 .collect();
             for shard in self.owned() {
                 shard.wake_namespaces(|id| {
-                    known.get(id) != now.get(id) || known_standbys.get(id) != standbys.get(id)
+                    known.get(id) != now.get(id)
+                        || known_standbys.get(id) != standbys.get(id)
+                        || known_stages.get(id) != stages.get(id)
                 });
             }
             self.time_out_predecessors(&known, &now);
             self.follow_reconnect_timeouts(&mut known_timeouts);
-            (known, known_standbys) = (now, standbys);
+            (known, known_standbys, known_stages) = (now, standbys, stages);
             changed.changed().await;
         }
     }

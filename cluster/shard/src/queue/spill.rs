@@ -63,7 +63,7 @@ impl Shard {
         ids.retain(|id| {
             is_selected(id)
                 && (registry.by_id(id))
-                    .is_none_or(|n| !n.holds_tasks() && self.write_right(&n) != WriteRight::Standby)
+                    .is_none_or(|n| !n.is_filling() && self.write_right(&n) != WriteRight::Standby)
         });
         let asleep = (self.0.queues.state.lock().spill).release(|id| ids.contains(id));
         for key in asleep {

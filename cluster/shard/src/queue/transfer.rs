@@ -2,7 +2,6 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use cluster_core::TaskKind;
 use cluster_shard_state::{Attempts, ExecutionMode, FIRST_PAUSE, Outcome, SpillKind};
 use futures::FutureExt;
 use namespaces::WriteRight;
@@ -13,7 +12,11 @@ use proto_ids::{
 use tokio::time::Instant;
 use tracing::Instrument;
 
-use super::{executor::Executor, wait_list::Observed};
+use super::{
+    copy::{self, CopyRule},
+    executor::Executor,
+    wait_list::Observed,
+};
 use crate::{
     error::TxnError,
     host::Host,
@@ -41,11 +44,10 @@ pub(super) async fn process(host: &Arc<Host>, executor: &dyn Executor, executabl
         Err(TxnError::NamespaceNotFound(_)) => return done(&executable),
         Err(_) => return retry(host, executable, FIRST_PAUSE),
     };
-    if namespace.holds_tasks() {
-        return park(host, observed, executable);
-    }
-    if namespace.is_rehearsal() && !is_replay(&executable.task.task.kind) {
-        return done(&executable);
+    match copy::rule(&namespace, &executable.task.task.kind) {
+        CopyRule::Execute => {}
+        CopyRule::Park => return park(host, observed, executable),
+        CopyRule::Drop => return done(&executable),
     }
     let mode = match executable.shard.write_right(&namespace) {
         WriteRight::Standby => ExecutionMode::Standby,
@@ -77,12 +79,6 @@ pub(super) async fn process(host: &Arc<Host>, executor: &dyn Executor, executabl
         Outcome::Park => park(host, observed, executable),
         Outcome::PermanentFailure(cause) => send_to_dlq(host, executable, cause).await,
     }
-}
-
-/// Whether a rehearsal executes the task. Any other task could have an effect outside the copy, or
-/// would repeat a replay that has failed.
-fn is_replay(kind: &TaskKind) -> bool {
-    matches!(kind, TaskKind::WorkflowTask { attempt: 1, .. })
 }
 
 /// A panic may come from what cannot be seen here, so the task is tried again; not for ever.

@@ -26,17 +26,58 @@ pub(super) struct Cut {
     pub later: Vec<HistoryEvent>,
 }
 
+/// Collects the events after a cut that were waiting for a workflow task at that time.
+///
+/// Any other event with an early time comes from a clock that is behind. Keeping it would skip the
+/// events before it.
+#[derive(Default)]
+struct Buffer {
+    events: Vec<HistoryEvent>,
+    stage: BufferStage,
+    /// Requests are in the order of their arrival.
+    has_late_request: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum BufferStage {
+    #[default]
+    BeforeLateEvent,
+    /// The first late event has ended a workflow task, and the buffer follows it.
+    Flushing,
+    /// No task was in flight, or the next one has been scheduled.
+    Empty,
+}
+
+impl Buffer {
+    fn add(&mut self, event: &HistoryEvent, is_early: bool) {
+        use EventType as T;
+        if is_early {
+            if self.stage != BufferStage::Empty && !(self.has_late_request && is_request(event)) {
+                self.events.push(event.clone());
+            }
+            return;
+        }
+        self.has_late_request |= is_request(event);
+        self.stage = match (self.stage, event.event_type()) {
+            // The buffer that the record's state still has is written by no task.
+            (stage, _) if event.event_id == BUFFERED.get() => stage,
+            (
+                BufferStage::BeforeLateEvent,
+                T::WorkflowTaskCompleted | T::WorkflowTaskFailed | T::WorkflowTaskTimedOut,
+            ) => BufferStage::Flushing,
+            (BufferStage::BeforeLateEvent, _)
+            | (_, T::WorkflowTaskScheduled | T::WorkflowTaskStarted) => BufferStage::Empty,
+            (stage, _) => stage,
+        };
+    }
+}
+
 pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
     let blobs = Vec::from_iter(record.batches.iter().cloned().map(wire::blob));
     let batches = wire::batches_from_blobs(&blobs)?;
     let mut clock = RunClock::at_start_of(record, &batches);
     let mut cut = Cut::default();
-    let mut arrived = Vec::new();
-    // Requests are in the order of their arrival, and a workflow task starts with an empty buffer.
-    // An early time after a late one of either therefore comes from a clock that is behind, and
-    // keeping that event would skip the ones before it.
-    let mut has_late_task = false;
-    let mut has_late_request = false;
+    let mut buffer = Buffer::default();
     for batch in batches {
         // A buffered event keeps the time of its arrival, so a batch has the time of its last one.
         let is_early = Vec::from_iter(batch.events.iter().map(|event| clock.read(event) <= at));
@@ -45,40 +86,27 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
             continue;
         }
         for (event, is_early) in batch.events.iter().zip(is_early) {
-            if !is_early {
-                has_late_task |= event.event_type() == EventType::WorkflowTaskStarted;
-                has_late_request |= is_request(event);
-            } else if !(has_late_task || has_late_request && is_request(event)) {
-                arrived.push(event.clone());
-            }
+            buffer.add(event, is_early);
         }
         cut.later.extend(batch.events);
     }
     // A reset run begins with the old events of its base, but did not exist before its reset.
-    if cut
-        .later
-        .iter()
-        .any(|event| is_reset_to(event, &record.run_id))
-    {
+    let is_reset_later = (cut.later.iter()).any(|event| is_reset_to(event, &record.run_id));
+    if is_reset_later || is_recreated_closed(&cut, &record.run_id) {
         let kept = std::mem::take(&mut cut.kept).into_iter();
         cut.later.splice(..0, kept.flat_map(|batch| batch.events));
         return Ok(cut);
     }
     let still_buffered = record.state.iter().flat_map(|state| &state.buffered);
-    let still_buffered = still_buffered.flat_map(|buffered| &buffered.events);
-    for event in still_buffered.filter(|_| !has_late_task) {
-        if at < clock.read(event) {
-            has_late_request |= is_request(event);
-        } else if !(has_late_request && is_request(event)) {
-            arrived.push(event.clone());
-        }
+    for event in still_buffered.flat_map(|buffered| &buffered.events) {
+        buffer.add(event, clock.read(event) <= at);
     }
-    cut.buffered = as_buffered(arrived);
+    cut.buffered = as_buffered(buffer.events);
     Ok(cut)
 }
 
 /// Whether the event closes its run.
-pub(super) fn is_close(event: &HistoryEvent) -> bool {
+pub(crate) fn is_close(event: &HistoryEvent) -> bool {
     matches!(
         event.event_type(),
         EventType::WorkflowExecutionCompleted
@@ -96,7 +124,7 @@ pub(super) fn is_request(event: &HistoryEvent) -> bool {
 }
 
 /// Returns the scheduled event of an activity whose worker has reported its result in this event.
-pub(super) fn reported_activity(event: &HistoryEvent) -> Option<i64> {
+pub(crate) fn reported_activity(event: &HistoryEvent) -> Option<i64> {
     match event.attributes.as_ref()? {
         Attributes::ActivityTaskCompletedEventAttributes(a) => Some(a.scheduled_event_id),
         Attributes::ActivityTaskFailedEventAttributes(a) => Some(a.scheduled_event_id),
@@ -127,6 +155,20 @@ fn as_buffered(mut events: Vec<HistoryEvent>) -> Vec<HistoryEvent> {
         }
     }
     events
+}
+
+/// Whether the events are those of another run, which was deleted and restored as a closed run. No
+/// event has the time of that restore, but it followed the close.
+fn is_recreated_closed(cut: &Cut, run_id: &str) -> bool {
+    let mut kept = cut.kept.iter().flat_map(|batch| &batch.events);
+    let Some(Attributes::WorkflowExecutionStartedEventAttributes(started)) =
+        kept.next().and_then(|event| event.attributes.as_ref())
+    else {
+        return false;
+    };
+    !["", run_id].contains(&started.original_execution_run_id.as_str())
+        && !cut.later.is_empty()
+        && !kept.any(|event| is_reset_to(event, run_id))
 }
 
 fn is_reset_to(event: &HistoryEvent, run_id: &str) -> bool {

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::try_join_all;
 use namespaces::{CopyStage, Namespace, NamespaceCopy};
 use proto_failover::meridian::backup::v1::{CopyProgress, CopyStep};
+use proto_ids::FormatLevel;
 use proto_replication::meridian::replication::v1::{
     CopiedRunsRequest, ImportRunsRequest, IncompleteRun, RecordKind, RunRecord,
 };
@@ -12,8 +13,11 @@ use tokio::time::Instant;
 
 use super::{
     cut::{cut, is_close},
+    late_children,
+    links::LinkRules,
     pace::Pace,
     rewrite::Rewrite,
+    sample,
     source::{Reader, incomplete, note_incomplete},
 };
 use crate::{
@@ -65,12 +69,24 @@ pub(super) async fn fill(
 
 impl Filler<'_> {
     async fn import(&mut self, copy: &NamespaceCopy) -> Result<()> {
+        if let Some(additions) = sample::additions(self.deps, copy, &self.progress.value).await? {
+            self.progress.value.sample_additions = Some(additions);
+            self.checkpoint().await?;
+        }
         let mut reader = Reader::open(self.deps, &copy.source, copy.time, &self.progress.value)?;
         let rewrite = Rewrite {
-            source: &copy.source,
-            target: self.namespace,
+            links: LinkRules {
+                source: &copy.source,
+                target: self.namespace,
+                keeps_callers: self
+                    .progress
+                    .value
+                    .options
+                    .is_some_and(|it| it.keep_callers),
+            },
             at: copy.time,
         };
+        let level = self.deps.clusters.format_level();
         while let Some(page) = reader.next().await? {
             let mut incomplete = page.incomplete;
             self.progress.value.records_read += page.records.len() as i64;
@@ -80,7 +96,7 @@ impl Filler<'_> {
                 self.pace.admit(chunk.len()).await;
                 let mut prepared = Vec::new();
                 for record in chunk {
-                    match prepare(record, &rewrite) {
+                    match prepare(record, &rewrite, level) {
                         Ok(record) => prepared.extend(record),
                         Err(run) => incomplete.push(run),
                     }
@@ -124,12 +140,19 @@ impl Filler<'_> {
             }
             self.pace.admit(limit).await;
             let calls = Vec::from_iter(page.into_iter().map(|(shard_id, runs)| {
-                in_time(
-                    deps.shards
-                        .activate_runs(CopiedRunsRequest { shard_id, runs }),
-                )
+                in_time(deps.shards.activate_runs(CopiedRunsRequest {
+                    shard_id,
+                    runs,
+                    have_parents: false,
+                    tested_version: self.progress.value.tested_version.clone(),
+                }))
             }));
-            let responses = try_join_all(calls).await?;
+            let mut responses = try_join_all(calls).await?;
+            let late = responses
+                .iter_mut()
+                .flat_map(|it| std::mem::take(&mut it.late_children));
+            let late = Vec::from_iter(late);
+            responses.extend(late_children::settle(deps, late).await?);
             let progress = &mut self.progress.value;
             for response in responses {
                 progress.open_runs += response.open_runs;
@@ -169,17 +192,23 @@ impl Filler<'_> {
 fn prepare(
     mut record: RunRecord,
     rewrite: &Rewrite<'_>,
+    level: FormatLevel,
 ) -> std::result::Result<Option<RunRecord>, IncompleteRun> {
     if record.kind() != RecordKind::Events {
         return Ok(Some(record));
     }
-    let cut = cut(&record, rewrite.at).map_err(|error| incomplete(&record, &error.0))?;
+    let is_rehearsal = rewrite.links.target.is_rehearsal();
+    let mut cut = cut(&record, rewrite.at).map_err(|error| incomplete(&record, &error.0))?;
+    // An older host would activate a late child without asking its parent.
+    if cut.kept.is_empty() && !is_rehearsal && FormatLevel::V7 <= level {
+        late_children::keep_start(&mut cut, &record.run_id, rewrite.at);
+    }
     if cut.kept.is_empty() && record.first_event_id == 1 {
         // The run started after the copy's time.
         return Ok(None);
     }
     let mut kept = cut.kept.iter().flat_map(|batch| &batch.events);
-    if rewrite.target.is_rehearsal() && kept.any(is_close) {
+    if is_rehearsal && kept.any(is_close) {
         // An earlier record may have created the run while it was open.
         record.set_kind(RecordKind::Removed);
         record.batches.clear();

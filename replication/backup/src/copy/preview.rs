@@ -1,83 +1,37 @@
-//! Counts what a restore would contain and repeat, with the reader and the cut of a real one.
+//! Reports what a restore would contain and repeat, with the reader and the cut of a real one.
 
-use std::time::Duration;
-
-use proto_failover::meridian::backup::v1::{Gap, RestorePreview};
-use proto_ids::{Timestamp, maps::HashMap};
-use proto_messages::{
-    schedule,
-    temporal::api::{enums::v1::EventType, history::v1::HistoryEvent},
+use namespaces::CopySource;
+use proto_failover::meridian::backup::v1::{
+    Gap, PreviewedRun, RestorePreview, RunLink, RunLinkKind,
 };
-use proto_replication::meridian::replication::v1::{RecordKind, RunRecord};
+use proto_ids::{Timestamp, maps::HashSet};
+use proto_messages::schedule;
 use replication_backup_log::times;
-use tokio::time::Instant;
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
-    cut::{Cut, cut, is_close, is_request, reported_activity},
     plan::Plan,
-    source::{Reader, incomplete, note_incomplete},
+    survey::{OpenRun, RunState, run_hash, survey},
 };
-use crate::{deps::BackupDeps, error::Result};
-
-const PROGRESS_EVERY: Duration = Duration::from_secs(1);
-
-/// What is known of one run. It is small, because a preview keeps one for every run.
-#[derive(Default)]
-struct RunTally {
-    /// Records can overlap, so the events before this one are not counted again.
-    next_event_id: i64,
-    state: RunState,
-    is_schedule: bool,
-    pending_activities: i32,
-    later_activities: i32,
-    later_requests: i32,
-    closes_later: bool,
-}
-
-/// At the time of the restore.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum RunState {
-    #[default]
-    NotStarted,
-    Open,
-    Closed,
-}
+use crate::{
+    deps::BackupDeps,
+    error::Result,
+    outline::{Outline, Pending, Relative},
+};
 
 /// Reads the whole source. `report` receives the fraction that is done from time to time.
+///
+/// Returns the counts, and the runs that an operator should know of, ordered by workflow id.
 pub(crate) async fn preview(
     deps: &BackupDeps,
     plan: Plan,
     report: impl Fn(f64),
-) -> Result<RestorePreview> {
+) -> Result<(RestorePreview, Vec<PreviewedRun>)> {
     let mut progress = plan.progress;
     // The work that a restore would repeat is in the later segments.
     if let Some(range) = &mut progress.segments {
         range.until = times::to_wire(Timestamp::MAX);
     }
-    let mut reader = Reader::open(deps, &plan.source, plan.time, &progress)?;
-    let mut runs = HashMap::<u128, RunTally>::default();
-    let mut last_report = Instant::now();
-    while let Some(mut page) = reader.next().await? {
-        for record in &page.records {
-            let key = xxh3_128([&*record.workflow_id, &record.run_id].join("\0").as_bytes());
-            if record.kind() != RecordKind::Events {
-                runs.remove(&key);
-                continue;
-            }
-            match cut(record, plan.time) {
-                Ok(cut) => runs.entry(key).or_default().add(record, &cut),
-                Err(error) => page.incomplete.push(incomplete(record, &error.0)),
-            }
-            tokio::task::coop::consume_budget().await;
-        }
-        note_incomplete(&mut progress, page.incomplete);
-        if PROGRESS_EVERY <= last_report.elapsed() {
-            last_report = Instant::now();
-            reader.checkpoint(&mut progress);
-            report(progress.fraction);
-        }
-    }
+    let runs = survey(deps, &plan.source, plan.time, &mut progress, report).await?;
     let mut preview = RestorePreview {
         is_complete: true,
         fraction: 1.0,
@@ -94,61 +48,86 @@ pub(crate) async fn preview(
         preview.later_work_end_time = times::to_wire(coverage.chain_end);
         preview.gaps.extend(coverage.gaps.iter().map(Gap::from));
     }
-    runs.values().for_each(|run| run.add_to(&mut preview));
-    Ok(preview)
-}
-
-impl RunTally {
-    fn add(&mut self, record: &RunRecord, cut: &Cut) {
-        self.is_schedule = record.workflow_id.starts_with(schedule::ID_PREFIX);
-        let next_event_id = self.next_event_id;
-        let is_new = |event: &&HistoryEvent| next_event_id <= event.event_id;
-        for event in cut
-            .kept
-            .iter()
-            .flat_map(|batch| &batch.events)
-            .filter(is_new)
-        {
-            self.next_event_id = event.event_id + 1;
-            match event.event_type() {
-                EventType::WorkflowExecutionStarted => self.state = RunState::Open,
-                EventType::ActivityTaskScheduled => self.pending_activities += 1,
-                EventType::ActivityTaskCompleted
-                | EventType::ActivityTaskFailed
-                | EventType::ActivityTaskTimedOut
-                | EventType::ActivityTaskCanceled => self.pending_activities -= 1,
-                _ if is_close(event) => self.state = RunState::Closed,
-                _ => {}
-            }
-        }
-        for event in cut.later.iter().filter(is_new) {
-            self.next_event_id = event.event_id + 1;
-            let is_same = |kept: &HistoryEvent| {
-                (kept.event_time, kept.event_type) == (event.event_time, event.event_type)
-            };
-            let is_activity = reported_activity(event).is_some();
-            if cut.buffered.iter().any(is_same) {
-                self.pending_activities -= i32::from(is_activity);
-                continue;
-            }
-            self.later_activities += i32::from(is_activity);
-            self.later_requests += i32::from(is_request(event));
-            self.closes_later |= is_close(event);
-        }
-    }
-
-    fn add_to(&self, preview: &mut RestorePreview) {
-        match self.state {
+    let chains = HashSet::from_iter(runs.iter().map(|run| run.chain));
+    let mut listed = Vec::new();
+    for run in runs {
+        match run.state {
             RunState::NotStarted => preview.later_runs += 1,
             RunState::Closed => preview.closed_runs += 1,
-            RunState::Open => {
-                preview.open_runs += 1;
-                preview.schedules += i64::from(self.is_schedule);
-                preview.pending_activities += i64::from(self.pending_activities);
-                preview.later_activities += i64::from(self.later_activities);
-                preview.later_closed_runs += i64::from(self.closes_later);
-                preview.later_requests += i64::from(self.later_requests);
+            RunState::Open(run) => {
+                count(&run, &mut preview);
+                let links = links(&run.outline, &plan.source, &chains);
+                listed.extend(describe(*run, links));
             }
         }
+        tokio::task::coop::consume_budget().await;
     }
+    listed.sort_unstable_by(|a, b| (&a.workflow_id, &a.run_id).cmp(&(&b.workflow_id, &b.run_id)));
+    Ok((preview, listed))
+}
+
+fn count(run: &OpenRun, preview: &mut RestorePreview) {
+    let finished = run.later_activities.values().filter(|it| it.has_finished);
+    preview.open_runs += 1;
+    preview.schedules += i64::from(run.workflow_id.starts_with(schedule::ID_PREFIX));
+    preview.pending_activities += run.outline.activities().count() as i64;
+    preview.later_activities += finished.count() as i64;
+    preview.later_closed_runs += i64::from(run.closes_later);
+    preview.later_requests += run.later_requests;
+}
+
+/// Returns `None` for a run that would only continue.
+fn describe(run: OpenRun, links: Vec<RunLink>) -> Option<PreviewedRun> {
+    let mut activities = run.later_activities;
+    for (id, activity) in run.outline.activities() {
+        activities.entry(id).or_insert_with(|| activity.clone());
+    }
+    let is_notable = run.closes_later || !activities.is_empty() || !links.is_empty();
+    is_notable.then(|| PreviewedRun {
+        workflow_id: run.workflow_id,
+        run_id: run.run_id,
+        workflow_type: run.outline.workflow_type,
+        activities: activities.into_values().collect(),
+        has_closed_since: run.closes_later,
+        links,
+    })
+}
+
+fn links(outline: &Outline, source: &CopySource, chains: &HashSet<u128>) -> Vec<RunLink> {
+    let is_outside = |other: &Relative| !other.is_in(&source.name, &source.namespace_id);
+    let is_missing = |child: &Relative| {
+        let run_id = child.run_id.as_deref();
+        run_id.is_some_and(|run_id| !chains.contains(&run_hash(&child.workflow_id, run_id)))
+    };
+    let link = |kind: RunLinkKind, target: String| RunLink {
+        kind: kind.into(),
+        target,
+        waits_forever: false,
+    };
+    let mut links = Vec::new();
+    if let Some(parent) = outline.parent.as_ref().filter(|parent| is_outside(parent)) {
+        links.push(link(RunLinkKind::Parent, parent.text()));
+    }
+    let urls = outline.callback_urls.iter().cloned();
+    links.extend(urls.map(|url| link(RunLinkKind::Callback, url)));
+    for pending in outline.pending.values() {
+        links.push(match pending {
+            Pending::Child(child) if is_outside(child) => RunLink {
+                waits_forever: child.run_id.is_some(),
+                ..link(RunLinkKind::Child, child.text())
+            },
+            Pending::Child(child) if is_missing(child) => {
+                link(RunLinkKind::MissingChild, child.text())
+            }
+            Pending::Request(target) if is_outside(target) => {
+                link(RunLinkKind::Workflow, target.text())
+            }
+            Pending::Operation { name, is_started } => RunLink {
+                waits_forever: *is_started,
+                ..link(RunLinkKind::NexusOperation, name.clone())
+            },
+            Pending::Activity(_) | Pending::Child(_) | Pending::Request(_) => continue,
+        });
+    }
+    links
 }

@@ -48,10 +48,11 @@ pub(super) async fn observe(
         }
         pace.admit(pace.page_runs().div_ceil(READS_PER_RUN)).await;
         let calls = Vec::from_iter(page.into_iter().map(|(shard_id, runs)| {
-            in_time(
-                deps.shards
-                    .get_replays(CopiedRunsRequest { shard_id, runs }),
-            )
+            in_time(deps.shards.get_replays(CopiedRunsRequest {
+                shard_id,
+                runs,
+                ..CopiedRunsRequest::default()
+            }))
         }));
         for response in try_join_all(calls).await? {
             response
@@ -69,7 +70,7 @@ pub(super) async fn observe(
     // By the start of the pass, because a run that it read early may have got its result since.
     let has_waited = wait(progress) <= began_at.since(times::from_wire(new.progress_time));
     if report::pending(&new) == 0 || has_waited {
-        new.set_verdict(report::verdict(&new, progress.incomplete_count));
+        new.set_verdict(report::verdict(&new, progress));
         progress.end_time = times::to_wire(deps.now());
     }
     progress.report = Some(new);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proto_failover::meridian::backup::v1::{
-    RehearsalReport, RehearsalVerdict, ReplayGroup, WaitingQueue,
+    CopyProgress, RehearsalReport, RehearsalVerdict, ReplayGroup, WaitingQueue,
 };
 use proto_replication::meridian::replication::v1::{Replay, ReplayState};
 
@@ -87,11 +87,16 @@ pub(super) fn pending(report: &RehearsalReport) -> i64 {
 }
 
 /// A run that was not copied or not replayed has not been shown to work, so it fails the rehearsal.
-pub(super) fn verdict(report: &RehearsalReport, incomplete_runs: i64) -> RehearsalVerdict {
+/// It does not pass either unless the build that the operator has named replayed a run.
+pub(super) fn verdict(report: &RehearsalReport, progress: &CopyProgress) -> RehearsalVerdict {
     let has_failure = report.groups.iter().any(|group| 0 < group.failed);
-    if has_failure || 0 < pending(report) || 0 < incomplete_runs {
+    let is_tested = |group: &ReplayGroup| {
+        let tested = progress.tested_version.as_ref();
+        0 < group.replayed && tested.is_none_or(|it| group.worker_build_ids.contains(&it.build_id))
+    };
+    if has_failure || 0 < pending(report) || 0 < progress.incomplete_count {
         RehearsalVerdict::Failed
-    } else if report.groups.iter().any(|group| 0 < group.replayed) {
+    } else if report.groups.iter().any(is_tested) {
         RehearsalVerdict::Passed
     } else {
         RehearsalVerdict::NothingToReplay

@@ -3,7 +3,6 @@
 //! Events lose their failover versions and task ids, which mean something only among the original's
 //! clusters. The copy then looks like any local namespace, and can be replicated later.
 
-use namespaces::{CopySource, Namespace};
 use proto_ids::Timestamp;
 use proto_messages::{
     Wire,
@@ -11,11 +10,10 @@ use proto_messages::{
 };
 use proto_replication::meridian::replication::v1::{BufferedEvents, RunRecord};
 
-use super::cut::Cut;
+use super::{cut::Cut, links::LinkRules};
 
 pub(super) struct Rewrite<'a> {
-    pub source: &'a CopySource,
-    pub target: &'a Namespace,
+    pub links: LinkRules<'a>,
     pub at: Timestamp,
 }
 
@@ -64,14 +62,10 @@ impl Rewrite<'_> {
         let Some(attributes) = &mut event.attributes else {
             return;
         };
+        self.links.apply(attributes);
         match attributes {
             Attributes::WorkflowExecutionStartedEventAttributes(a) => {
-                if self.rename(
-                    &mut a.parent_workflow_namespace,
-                    &mut a.parent_workflow_namespace_id,
-                ) {
-                    a.parent_initiated_event_version = 0;
-                }
+                a.parent_initiated_event_version = 0;
             }
             Attributes::WorkflowTaskFailedEventAttributes(a) => a.fork_event_version = 0,
             Attributes::WorkflowExecutionSignaledEventAttributes(a) => {
@@ -79,29 +73,8 @@ impl Rewrite<'_> {
                     clear_version(&mut a.request_id, &sender.run_id);
                 }
             }
-            other => {
-                if let Some((name, id)) = other_run_namespace(other) {
-                    self.rename(name, id);
-                }
-            }
+            _ => {}
         }
-    }
-
-    /// Points a reference to the original at the copy, and returns whether it was one. The Go SDK
-    /// compares such names in a replay, and the server acts on the ids.
-    fn rename(&self, name: &mut String, id: &mut String) -> bool {
-        let is_original = if id.is_empty() {
-            name == self.source.name.as_str()
-        } else {
-            id == self.source.namespace_id.as_str()
-        };
-        if is_original {
-            if !name.is_empty() {
-                *name = self.target.name.to_string();
-            }
-            *id = self.target.id.to_string();
-        }
-        is_original
     }
 }
 
@@ -115,32 +88,4 @@ fn clear_version(request_id: &mut String, sender_run_id: &str) {
     {
         *request_id = format!("{sender_run_id}-{event_id}-0");
     }
-}
-
-/// Returns the namespace's name and id in an event about a child or another workflow.
-fn other_run_namespace(attributes: &mut Attributes) -> Option<(&mut String, &mut String)> {
-    macro_rules! fields {
-        ($($variant:ident),*) => {
-            match attributes {
-                $(Attributes::$variant(a) => Some((&mut a.namespace, &mut a.namespace_id)),)*
-                _ => None,
-            }
-        };
-    }
-    fields!(
-        StartChildWorkflowExecutionInitiatedEventAttributes,
-        StartChildWorkflowExecutionFailedEventAttributes,
-        ChildWorkflowExecutionStartedEventAttributes,
-        ChildWorkflowExecutionCompletedEventAttributes,
-        ChildWorkflowExecutionFailedEventAttributes,
-        ChildWorkflowExecutionCanceledEventAttributes,
-        ChildWorkflowExecutionTimedOutEventAttributes,
-        ChildWorkflowExecutionTerminatedEventAttributes,
-        SignalExternalWorkflowExecutionInitiatedEventAttributes,
-        SignalExternalWorkflowExecutionFailedEventAttributes,
-        ExternalWorkflowExecutionSignaledEventAttributes,
-        RequestCancelExternalWorkflowExecutionInitiatedEventAttributes,
-        RequestCancelExternalWorkflowExecutionFailedEventAttributes,
-        ExternalWorkflowExecutionCancelRequestedEventAttributes
-    )
 }

@@ -13,9 +13,8 @@ use replication_backup_log::{
     names::SegmentName,
     times,
 };
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::pace::Pace;
+use super::{pace::Pace, sample::Sample};
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},
@@ -42,7 +41,7 @@ pub(super) struct Page {
 pub(super) struct Reader {
     deps: BackupDeps,
     time: Timestamp,
-    sample_percent: u64,
+    sample: Sample,
     kind: Kind,
 }
 
@@ -100,21 +99,20 @@ impl Reader {
         Ok(Self {
             deps: deps.clone(),
             time,
-            sample_percent: options.rehearsal.map_or(100, |r| r.sample_percent.into()),
+            sample: Sample::of(progress),
             kind,
         })
     }
 
     /// Returns `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Page>> {
-        let percent = self.sample_percent;
-        let is_sampled = move |run_id: &str| xxh3_64(run_id.as_bytes()) % 100 < percent;
+        let is_sampled = |run_id: &str| self.sample.has(run_id);
         let mut page = match &mut self.kind {
             Kind::Backup(backup) => backup.next(self.time).await?,
             Kind::Namespace(namespace) => {
                 let committed = self.time.plus(COMMITTED_AFTER);
                 tokio::time::sleep(committed.since(self.deps.now())).await;
-                namespace.next(&self.deps, is_sampled).await?
+                namespace.next(&self.deps, self.time, is_sampled).await?
             }
         };
         if let Some(page) = &mut page {
@@ -211,6 +209,7 @@ impl NamespaceReader {
     async fn next(
         &mut self,
         deps: &BackupDeps,
+        time: Timestamp,
         is_sampled: impl Fn(&str) -> bool,
     ) -> Result<Option<Page>> {
         if self.export.is_done() {
@@ -231,7 +230,12 @@ impl NamespaceReader {
         }
         let mut page = Page::default();
         for (_, runs) in self.export.next_wave(deps).await {
-            for record in runs?.into_iter().filter_map(|run| run.record) {
+            for mut record in runs?.into_iter().filter_map(|run| run.record) {
+                for activity in &mut record.changed_activities {
+                    activity
+                        .pause
+                        .take_if(|pause| time < times::from_wire(pause.pause_time));
+                }
                 match record.kind() {
                     RecordKind::Events => page.records.push(record),
                     RecordKind::Unreadable => page.incomplete.push(incomplete(&record, UNREADABLE)),
@@ -254,7 +258,14 @@ fn page_of(segment: Segment, time: Timestamp) -> Page {
     let is_past = times::from_wire(segment.read_time) <= time;
     let has_earlier_changes = times::from_wire(segment.changes_after) < time;
     let mut page = Page::default();
-    for record in segment.records {
+    for mut record in segment.records {
+        if !is_past {
+            // Only a pause has a time. Any other change may have followed `time`.
+            record.changed_activities.retain(|activity| {
+                let pause = activity.pause.as_ref();
+                pause.is_some_and(|pause| times::from_wire(pause.pause_time) <= time)
+            });
+        }
         match record.kind() {
             RecordKind::Events => page.records.push(record),
             RecordKind::Removed | RecordKind::RemovedUnread if is_past => page.records.push(record),

@@ -9,15 +9,20 @@ use namespaces::{
 use proto_failover::meridian::backup::v1::{
     CopyInfo, CopyOptions, CopyProgress, CopyState, Source, StartCopyRequest, source::Kind,
 };
-use proto_messages::time::duration_from_proto;
+use proto_messages::{batch, time::duration_from_proto};
 use replication_backup_log::times;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     copy::{Plan, load_progress},
     deps::BackupDeps,
     error::{Error, Result, in_storage_time},
+    listing,
+    requests::POLL_EVERY,
 };
 
+/// How long a resume waits for batch jobs. The command waits twice as long for a response.
+const BATCH_JOBS_WITHIN: Duration = Duration::from_secs(15);
 const WAIT: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(86_400);
 
 /// Registers a copy, or continues the restore that an equal request has started.
@@ -33,9 +38,11 @@ pub(super) async fn start(deps: &BackupDeps, request: &StartCopyRequest) -> Resu
         return continue_restore(deps, existing, &source, options).await;
     }
     let plan = in_storage_time(Plan::resolve(deps, &source, &options)).await?;
+    check_callers(deps, &plan, options).await?;
     if let Some(existing) = &existing {
         remove_ended_rehearsal(deps, existing).await?;
     }
+    let tested_version = options.rehearsal.and(request.tested_version.clone());
     let wanted = NewCopy {
         id: deps.env.random.uuid().to_string().into(),
         name: name.into(),
@@ -49,10 +56,14 @@ pub(super) async fn start(deps: &BackupDeps, request: &StartCopyRequest) -> Resu
             },
             stage: CopyStage::Filling,
         },
+        current_version: tested_version.clone(),
     };
     // The record comes first, because the job starts as soon as the namespace exists.
     let mut progress = load_progress(deps, &wanted.id).await?;
-    progress.value = plan.progress;
+    progress.value = CopyProgress {
+        tested_version,
+        ..plan.progress
+    };
     progress.save().await?;
     match deps.manager.register_copy(&wanted).await {
         Ok(namespace) => describe(&namespace, progress.value),
@@ -76,11 +87,48 @@ pub(super) async fn get(deps: &BackupDeps, name: &str) -> Result<CopyInfo> {
 
 pub(super) async fn resume(deps: &BackupDeps, name: &str) -> Result<CopyInfo> {
     let namespace = deps.manager.get(&name.into()).await?;
+    if namespace.is_inert_copy() && !namespace.is_filling() {
+        await_batch_jobs(deps, &namespace).await?;
+    }
     let resumed = deps
         .manager
         .advance_copy(&namespace.id, CopyStage::Resumed)
         .await?;
     describe(&resumed, load_progress(deps, &namespace.id).await?.value)
+}
+
+/// A batch job that terminates duplicates would race with their overdue timers.
+async fn await_batch_jobs(deps: &BackupDeps, namespace: &Namespace) -> Result<()> {
+    let division = format!("TemporalNamespaceDivision = '{}'", batch::DIVISION);
+    let filters = [division.as_str(), "ExecutionStatus = 'Running'"];
+    let began = Instant::now();
+    while let Some(job) = (listing::workflow_ids(deps, namespace, &filters, 1).await?).pop_first() {
+        if BATCH_JOBS_WITHIN <= began.elapsed() {
+            return Err(Error::Refused(format!(
+                "batch job {job} is still running in namespace {}. Repeat the command when it has \
+                 finished, or stop it with `temporal batch terminate`",
+                namespace.name
+            )));
+        }
+        sleep(POLL_EVERY).await;
+    }
+    Ok(())
+}
+
+/// Only one of a run and its copy may report to their callers.
+async fn check_callers(deps: &BackupDeps, plan: &Plan, options: CopyOptions) -> Result<()> {
+    if !options.keep_callers {
+        return Ok(());
+    }
+    let original = deps.registry.resolve_id(&plan.source.namespace_id).await?;
+    match original.filter(|namespace| !namespace.is_deleted()) {
+        Some(original) => Err(Error::Refused(format!(
+            "namespace {0} still exists, so its runs would share their callers with the copies. Omit \
+             --keep-callers, or restore the workflows with --into {0}",
+            original.name
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Describes a copy for the audit log.
@@ -152,6 +200,15 @@ async fn continue_restore(
     check_same_restore(namespace, source)?;
     let mut record = load_progress(deps, &namespace.id).await?;
     if namespace.is_filling() && record.value.options.is_some() {
+        if record
+            .value
+            .options
+            .is_some_and(|it| it.keep_callers != options.keep_callers)
+        {
+            let text =
+                "a restore cannot change --keep-callers; delete the namespace to start again";
+            return Err(Error::Refused(text.to_owned()));
+        }
         record.value.options = Some(options);
         record.value.failure.clear();
         record.value.end_time = None;

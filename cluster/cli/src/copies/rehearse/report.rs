@@ -21,6 +21,8 @@ pub(super) struct Report {
     wire_verdict: RehearsalVerdict,
     source_namespace: String,
     time: String,
+    /// The value of `--build`.
+    tested_version: Option<String>,
     groups: Vec<Group>,
     task_queues_without_worker: Vec<Queue>,
     incomplete_runs: i64,
@@ -39,7 +41,7 @@ struct Group {
     /// A worker took the task, and did not respond.
     no_response: i64,
     no_worker: i64,
-    /// The runs have completed no workflow task, or are paused.
+    /// The runs have completed no workflow task, are paused, or are pinned to an untested version.
     skipped: i64,
     failures: Vec<Failure>,
 }
@@ -142,6 +144,11 @@ fn headline(report: &Report) -> String {
             format!("FAILED  the copy is incomplete; {of_all}")
         }
         RehearsalVerdict::Failed => format!("FAILED  {of_all}"),
+        _ if report.tested_version.is_some() => format!(
+            "NOTHING TO REPLAY  no copied run of {} that has completed a workflow task would go to {}",
+            report.source_namespace,
+            report.tested_version.as_deref().unwrap_or_default()
+        ),
         RehearsalVerdict::NothingToReplay | RehearsalVerdict::Unspecified => format!(
             "NOTHING TO REPLAY  no copied run of {} is open and has completed a workflow task",
             report.source_namespace
@@ -189,6 +196,8 @@ impl From<CopyInfo> for Report {
             wire_verdict,
             source_namespace: copy.source_namespace,
             time: output::moment(copy.time.as_ref()).unwrap_or_default(),
+            tested_version: (progress.tested_version)
+                .map(|it| format!("{}:{}", it.deployment_name, it.build_id)),
             groups: report.groups.into_iter().map(Group::from).collect(),
             task_queues_without_worker: queues.collect(),
             incomplete_runs: progress.incomplete_count,

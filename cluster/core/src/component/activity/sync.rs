@@ -3,9 +3,9 @@
 use proto_ids::EventId;
 use proto_messages::temporal::api::{activity::v1::ActivityOptions, common::v1::RetryPolicy};
 
-use super::{ActivityInfo, Armed, record::item_key};
+use super::{ActivityInfo, Armed, Pause, record::item_key};
 use crate::{
-    Limits, MutableState,
+    Delta, Limits, MutableState,
     task::{Task, TaskKind},
     transition::Applied,
 };
@@ -17,6 +17,26 @@ impl MutableState {
         self.checked("an activity of another cluster", |ms| {
             ms.take_activity(incoming, limits)
         })
+    }
+
+    /// Gives an activity of a copied run the pause and the options that an operator had set. The
+    /// caller rebuilds the run's tasks. Returns `None` if the activity is gone or has them already.
+    pub fn restore_activity(
+        &mut self,
+        id: EventId,
+        pause: Option<Pause>,
+        options: &ActivityOptions,
+        limits: &Limits,
+    ) -> Option<Delta> {
+        let mut changed = self.activities.get(&id)?.clone();
+        if changed.pause == pause && changed.options() == *options {
+            return None;
+        }
+        changed.pause = pause;
+        changed.set_options(options);
+        changed.changes = changed.changes.saturating_add(1);
+        changed.version = changed.version.max(self.last_version());
+        Some(self.sync_activity(changed, limits)?.delta)
     }
 
     fn take_activity(&mut self, incoming: ActivityInfo, limits: &Limits) -> Option<Applied> {

@@ -37,6 +37,11 @@ pub async fn settle(
     run: &RunKey,
     mode: ExecutionMode,
 ) -> Outcome {
+    let namespace = deps.registry.by_id(&run.namespace_id);
+    if namespace.as_ref().is_some_and(|it| it.is_inert_copy()) {
+        // A run that is deleted from a paused copy has no effect outside it.
+        return Outcome::Done;
+    }
     let read = |ms: &MutableState| (list(ms), ms.wall_time(ms.execution_info.close_time));
     let (owed, closed_at) = match shard.read(run, read).await {
         Ok((owed, _)) if owed.is_empty() => return Outcome::Done,
@@ -49,7 +54,6 @@ pub async fn settle(
     if now < closed_at.plus(outbound.settings.get(&CALLBACK_DELETION_GRACE)) {
         return Outcome::Retry(SOON);
     }
-    let namespace = deps.registry.by_id(&run.namespace_id);
     let (ExecutionMode::Active, Some(namespace)) = (mode, namespace) else {
         return Outcome::Done;
     };

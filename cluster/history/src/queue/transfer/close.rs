@@ -1,7 +1,9 @@
 //! A run closed: its parent or the schedule that started it is notified, and the parent-close policies of its children are
 //! applied.
 
-use proto_ids::{EventId, RunId, RunKey};
+mod inherited;
+
+use proto_ids::{EventId, RunId, RunKey, Timestamp};
 use proto_messages::{
     meridian::{
         history::v1::{self as internal, RecordScheduledWorkflowClosedRequest},
@@ -18,12 +20,13 @@ use proto_messages::{
 use tonic::{Code, Status};
 
 use cluster_core::{
-    MutableState,
+    MutableState, PARENT_CLOSE_REASON,
     component::{child::ChildExecutionInfo, start::Parent},
     version::BranchToken,
 };
 use cluster_shard::{Outcome, ReadError, Shard};
 
+use self::inherited::InheritedClose;
 use super::namespace_name;
 use crate::{
     change::{IDENTITY, RESETTER},
@@ -36,8 +39,6 @@ use crate::{
     },
 };
 
-const REASON: &str = "by parent close policy";
-
 /// The part of a closed run that others have to know.
 pub struct Closed {
     /// The run.
@@ -48,6 +49,9 @@ pub struct Closed {
     first_run_id: RunId,
     scheduled_by: Option<String>,
     new_run_id: RunId,
+    reset_run_id: RunId,
+    /// By the wall clock.
+    close_time: Timestamp,
     was_reset: bool,
     is_displaced: bool,
     is_global: bool,
@@ -150,15 +154,33 @@ async fn with_close_event(
     }
     let event = events::one(shard, run, &closed.branch, batch, id).await;
     let event = event.map_err(|error| after_call(&error, run))?;
-    if let Some(Attributes::WorkflowExecutionTerminatedEventAttributes(a)) = &event.attributes
-        && a.identity == RESETTER
-    {
+    let is_ended_by_reset = matches!(&event.attributes,
+        Some(Attributes::WorkflowExecutionTerminatedEventAttributes(a)) if a.identity == RESETTER);
+    if is_ended_by_reset || has_reset_run(shard, &closed).await? {
         closed.was_reset = true;
         // The new run takes them over.
         closed.children.clear();
     }
     closed.event = Some(event);
     Ok(Some(closed))
+}
+
+/// Whether the run was reset after it had closed. A deletion or a restore repeats its close, which
+/// would then end the children of the new run, and report an end that has been undone.
+async fn has_reset_run(shard: &Shard, closed: &Closed) -> Result<bool, Outcome> {
+    if closed.reset_run_id.is_empty() {
+        return Ok(false);
+    }
+    let key = RunKey {
+        run_id: closed.reset_run_id.clone(),
+        ..closed.key.clone()
+    };
+    match Box::pin(shard.read(&key, |_| ())).await {
+        Ok(()) => Ok(true),
+        // A restore can name a reset that followed its time.
+        Err(ReadError::NotFound) => Ok(false),
+        Err(error) => Err(after_read(error)),
+    }
 }
 
 fn closed(ms: &MutableState) -> Closed {
@@ -179,6 +201,8 @@ fn closed(ms: &MutableState) -> Closed {
         first_run_id: ms.start.first_run_id.clone(),
         scheduled_by: ms.scheduled_by(),
         new_run_id: ms.execution_info.new_run_id.clone(),
+        reset_run_id: ms.execution_info.reset_run_id.clone(),
+        close_time: ms.wall_time(ms.execution_info.close_time),
         was_reset: false,
         is_displaced: ms.is_displaced(),
         is_global: ms.last_version().get() != 0,
@@ -245,7 +269,15 @@ async fn notify_all(deps: &ExecutorDeps, shard: &Shard, run: &RunKey, closed: Cl
     }
     // A child that cannot be reached must not keep the others waiting.
     for child in &closed.children {
-        let applied = apply_policy(deps, &closed.key, child).await;
+        let is_due = match InheritedClose::of(deps, &closed) {
+            Some(inherited) => Box::pin(inherited.is_policy_due(deps, child)).await,
+            None => Ok(true),
+        };
+        let applied = match is_due {
+            Ok(true) => apply_policy(deps, &closed.key, child).await,
+            Ok(false) => Outcome::Done,
+            Err(error) => after_call(&error, run),
+        };
         if !matches!(applied, Outcome::Done) {
             outcome = applied;
         }
@@ -267,10 +299,12 @@ async fn notify_parent(deps: &ExecutorDeps, closed: &Closed, parent: &Parent) ->
         parent_initiated_event_version: parent.initiated_event_version,
         child_execution: Some(poll::execution(key)),
         completion_event: closed.event.clone(),
-        // Only a fork of the parent's history leaves two children under one initiated event.
-        child_first_run_id: match closed.is_global {
-            true => closed.first_run_id.to_string(),
-            false => String::new(),
+        // Two children can have one initiated event after a fork of the parent's history, or if
+        // the parent has been reset since a close that a copy repeats.
+        child_first_run_id: if closed.is_global || InheritedClose::of(deps, closed).is_some() {
+            closed.first_run_id.to_string()
+        } else {
+            String::new()
         },
         child_is_displaced: closed.is_displaced,
     };
@@ -333,7 +367,7 @@ async fn terminate(
         request: Some(public::TerminateWorkflowExecutionRequest {
             namespace,
             workflow_execution: Some(current_run(child)),
-            reason: REASON.to_owned(),
+            reason: PARENT_CLOSE_REASON.to_owned(),
             identity: IDENTITY.to_owned(),
             first_execution_run_id: child.run_id.as_str().to_owned(),
             ..Default::default()

@@ -71,13 +71,11 @@ pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Ev
         Err(error) => return after_read(error),
     };
     if wanted.child.started_event_id.get() > 0 {
-        match missing::is_missing_from_copy(deps, &wanted).await {
-            Ok(true) => {}
-            Ok(false) => {
-                return release(deps, task, &wanted.child, wanted.child.run_id.as_str()).await;
-            }
-            Err(error) => return after_call(&error, &task.run),
-        }
+        return match missing::is_missing_from_copy(deps, &wanted).await {
+            Ok(true) => missing::report_terminated(shard, wanted).await,
+            Ok(false) => release(deps, task, &wanted.child, wanted.child.run_id.as_str()).await,
+            Err(error) => after_call(&error, &task.run),
+        };
     }
     // Whatever its parent-close policy: the parent has closed before the child was there to be closed or left.
     if !wanted.is_open {
@@ -192,6 +190,15 @@ async fn call(
     };
     let mut request = request(*attributes, namespace);
     request.request_id = wanted.child.create_request_id.clone();
+    let own_id = &wanted.parent.namespace_id;
+    let is_copy = deps
+        .registry
+        .by_id(own_id)
+        .is_some_and(|it| it.copy.is_some());
+    if is_copy && namespace_id != own_id.as_str() {
+        // The original has used that request id, so the copy would adopt the original's child.
+        request.request_id = format!("{}-{own_id}", request.request_id);
+    }
     request.user_metadata = user_metadata;
     request.priority = poll::priority(wanted.priority.as_ref(), request.priority.as_ref());
     let call = StartWorkflowExecutionRequest {

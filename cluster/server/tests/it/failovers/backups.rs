@@ -20,13 +20,13 @@ use crate::cluster::{restart_with_worker, stop};
 
 const ENABLE: &str = "namespace backup enable --to gs://backups/orders/";
 
-struct Storage {
+pub(super) struct Storage {
     bucket: Bucket,
     folder: TempDir,
 }
 
 impl Storage {
-    async fn new() -> Self {
+    pub async fn new() -> Self {
         simulate();
         let (bucket, folder) = (bucket().await, TempDir::new().unwrap());
         bucket.set_failure_rate(0.0);
@@ -47,7 +47,7 @@ impl Storage {
         start_with_worker(name, |config| self.configure(config)).await
     }
 
-    async fn backed_up_pair(&self) -> (Cluster, Cluster) {
+    pub async fn backed_up_pair(&self) -> (Cluster, Cluster) {
         let (west, east) = (self.cluster("west").await, self.cluster("east").await);
         west.connect(&east).await;
         east.connect(&west).await;

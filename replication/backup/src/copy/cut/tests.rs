@@ -19,6 +19,12 @@ fn at(second: i64) -> Timestamp {
 fn record(batches: Vec<Vec<(i64, Attributes)>>) -> RunRecord {
     let mut ids = 1..;
     let mut event = |(second, attributes)| HistoryEvent {
+        event_type: match attributes {
+            Attributes::WorkflowTaskCompletedEventAttributes(_) => EventType::WorkflowTaskCompleted,
+            Attributes::WorkflowTaskScheduledEventAttributes(_) => EventType::WorkflowTaskScheduled,
+            _ => EventType::Unspecified,
+        }
+        .into(),
         event_id: ids.next().unwrap(),
         event_time: times::to_wire(at(second)),
         attributes: Some(attributes),
@@ -40,6 +46,10 @@ fn other() -> Attributes {
     Attributes::WorkflowTaskScheduledEventAttributes(Default::default())
 }
 
+fn task_end() -> Attributes {
+    Attributes::WorkflowTaskCompletedEventAttributes(Default::default())
+}
+
 fn signal() -> Attributes {
     Attributes::WorkflowExecutionSignaledEventAttributes(Default::default())
 }
@@ -54,7 +64,7 @@ fn counts(record: &RunRecord, second: i64) -> (usize, usize, usize) {
 fn a_signal_that_waited_for_a_workflow_task_survives_a_cut_before_its_batch() {
     let record = record(vec![
         vec![(1, other())],
-        vec![(9, other()), (4, signal()), (6, signal())],
+        vec![(9, task_end()), (4, signal()), (6, signal())],
     ]);
     assert_eq!(counts(&record, 0), (0, 0, 4));
     assert_eq!(counts(&record, 3), (1, 0, 3));
@@ -64,22 +74,18 @@ fn a_signal_that_waited_for_a_workflow_task_survives_a_cut_before_its_batch() {
 
 #[test]
 fn a_signal_from_a_clock_that_is_behind_does_not_overtake_a_later_task() {
-    let mut record = record(vec![
-        vec![(1, other())],
-        vec![(8, signal()), (8, other())],
-        vec![(4, signal())],
-    ]);
-    let mut second = History::from_wire(record.batches[1].clone()).unwrap();
-    second.events[1].set_event_type(EventType::WorkflowTaskStarted);
-    record.batches[1] = second.to_wire();
-    assert_eq!(counts(&record, 5), (1, 0, 3));
+    for late in [vec![(8, other())], vec![(8, task_end()), (8, other())]] {
+        let later = late.len() + 1;
+        let record = record(vec![vec![(1, other())], late, vec![(4, signal())]]);
+        assert_eq!(counts(&record, 5), (1, 0, later));
+    }
 }
 
 #[test]
 fn a_signal_from_a_clock_that_is_behind_does_not_overtake_a_later_signal() {
     let record = record(vec![
         vec![(1, other())],
-        vec![(9, other()), (3, signal()), (8, signal()), (4, signal())],
+        vec![(9, task_end()), (3, signal()), (8, signal()), (4, signal())],
     ]);
     assert_eq!(counts(&record, 5), (1, 1, 4));
 }
@@ -98,7 +104,7 @@ fn the_start_of_an_activity_is_kept_only_with_its_result() {
         });
     let record = record(vec![
         vec![(1, other())],
-        vec![(9, other()), (2, started), (6, completed)],
+        vec![(9, task_end()), (2, started), (6, completed)],
     ]);
     assert_eq!(counts(&record, 5), (1, 0, 3));
     assert_eq!(counts(&record, 6), (1, 2, 3));
@@ -111,6 +117,17 @@ fn a_reset_run_does_not_exist_before_its_reset() {
         ..Default::default()
     });
     let record = record(vec![vec![(1, other())], vec![(9, reset)]]);
+    assert_eq!(counts(&record, 5), (0, 0, 2));
+    assert_eq!(counts(&record, 9), (2, 0, 0));
+}
+
+#[test]
+fn a_run_that_was_restored_as_closed_is_never_open() {
+    let mut started = Attributes::WorkflowExecutionStartedEventAttributes(Default::default());
+    if let Attributes::WorkflowExecutionStartedEventAttributes(a) = &mut started {
+        a.original_execution_run_id = "deleted".into();
+    }
+    let record = record(vec![vec![(1, started)], vec![(9, other())]]);
     assert_eq!(counts(&record, 5), (0, 0, 2));
     assert_eq!(counts(&record, 9), (2, 0, 0));
 }

@@ -1,15 +1,20 @@
-//! Detects a child that a restored parent has recorded, but that the restore does not have.
+//! Ends the wait for a child that a restored parent has recorded, but that the restore does not have.
 //!
-//! Histories are cut by the clocks of different hosts, so a child can appear to start after the cut
-//! although its parent recorded the start before it. The child may also have been erased from the
-//! backup. The parent would wait for ever, so it starts the child again.
+//! The child was erased, deleted or lost with a damaged object. Starting it again would repeat its
+//! work, so the parent is told that it was terminated.
 
-use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use cluster_core::component::child::ChildClosed;
+use cluster_shard::{Outcome, Shard};
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution,
+    history::v1::{HistoryEvent, history_event::Attributes},
+};
 use tonic::{Code, Status};
 
 use super::Wanted;
 use crate::queue::{
     ExecutorDeps,
+    outcome::apply_to_run,
     standby::{describe, first_run_of},
 };
 
@@ -41,4 +46,24 @@ pub(super) async fn is_missing_from_copy(
         }
     }
     Ok(true)
+}
+
+pub(super) async fn report_terminated(shard: &Shard, wanted: Wanted) -> Outcome {
+    let child = wanted.child;
+    let terminated = Attributes::WorkflowExecutionTerminatedEventAttributes(Default::default());
+    let closed = ChildClosed {
+        initiated_event_id: child.initiated_event_id,
+        initiated_version: child.version,
+        child: WorkflowExecution {
+            workflow_id: child.workflow_id,
+            run_id: child.run_id.to_string(),
+        },
+        event: Box::new(HistoryEvent {
+            attributes: Some(terminated),
+            ..HistoryEvent::default()
+        }),
+        first_run_id: child.run_id,
+        is_displaced: false,
+    };
+    apply_to_run(shard, &wanted.parent, closed.into()).await
 }
