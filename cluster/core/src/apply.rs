@@ -45,6 +45,8 @@ impl MutableState {
         // The batch that follows buffered events contains them.
         self.execution_info.0.remote_buffer = Vec::new();
         self.drop_speculative();
+        // No task may be left to carry these updates. Their callers send them again.
+        self.updates_in_flight = Default::default();
         let mut applied = Applied::default();
         let mut scope = Scope {
             limits,

@@ -621,6 +621,20 @@ fn an_update_does_not_outlive_a_failover() {
 }
 
 #[test]
+fn an_update_is_forgotten_with_the_task_that_late_events_drop() {
+    let (mut run, mut old_cluster) = (idle(), idle());
+    run.version = 21;
+    run.must(update("a")).poll();
+    let known = old_cluster.history.len();
+    old_cluster.signal("s").poll().complete(Vec::new());
+    for batch in &old_cluster.history[known..] {
+        run.ms.apply(batch, &run.limits).unwrap();
+    }
+    assert!(run.ms.execution_info.workflow_task.is_none());
+    assert_eq!(run.ms.update_stage("a"), UpdateStage::Unknown);
+}
+
+#[test]
 fn each_request_attaches_its_callbacks_once_until_the_update_has_ended() {
     let mut run = idle();
     run.must(calling_back("u", "a"))
