@@ -17,7 +17,7 @@ from scenarios.python.program import run_and_exit
 TESTS = [
     "reads", "temporal", "kills", "failover", "memory",
     "restore", "backup_damage", "backup_deletion", "backup_rollback", "backup_switchover", "backup_moves",
-    "undo", "undo_cases", "rehearsal", "rehearsal_builds",
+    "undo", "undo_cases", "undo_families", "rehearsal", "rehearsal_builds",
 ]
 
 

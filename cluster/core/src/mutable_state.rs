@@ -160,6 +160,8 @@ pub struct ExecutionInfo {
     pub remote_buffer: Vec<proto_messages::temporal::api::history::v1::HistoryEvent>,
     /// The failover version under which a client asked to delete the run; zero for none.
     pub deletion_version: FailoverVersion,
+    /// When a client asked this cluster to delete the run, by the wall clock. It is not replicated.
+    pub deletion_time: Option<Timestamp>,
     /// The failover version under which an active cluster kept the run although another had deleted
     /// it; zero for none.
     pub kept_version: FailoverVersion,

@@ -5,10 +5,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proto_ids::{EventId, RunId, RunKey};
+use proto_ids::{EventId, RunId, RunKey, Timestamp};
 use proto_messages::{
     temporal::api::history::v1::{ActivityTaskStartedEventAttributes, HistoryEvent},
-    time::duration_to_proto,
+    time::{duration_from_proto, duration_to_proto, to_proto},
 };
 
 use crate::{
@@ -85,6 +85,7 @@ impl MutableState {
             activity::fail_started(&mut decision, |details| {
                 reset_failure(&reset.reason, details)
             })?;
+            activity::end_canceled(&mut decision)?;
             decision.schedule_workflow_task()?;
             decision.finish()
         } else {
@@ -92,7 +93,7 @@ impl MutableState {
             let delay = run.start.execution_time.since(run.own_time(ctx.now));
             run = Self::empty(key, branch);
             let mut decision = Decision::new(&mut run, ctx);
-            start_again(&mut decision, std::mem::take(&mut kept), delay)?;
+            start_again(&mut decision, std::mem::take(&mut kept), ctx.now, delay)?;
             reapply_all(&mut decision, later, &reset)?;
             if delay.is_zero() && !decision.ms.is_paused() {
                 decision.add_workflow_task_scheduled_event()?;
@@ -114,6 +115,7 @@ impl MutableState {
 fn start_again(
     decision: &mut Decision<'_>,
     batches: Vec<EventBatch>,
+    now: Timestamp,
     delay: Duration,
 ) -> Result<(), Refusal> {
     for old in batches.into_iter().flat_map(|batch| batch.events) {
@@ -123,6 +125,10 @@ fn start_again(
         if let Attributes::WorkflowExecutionStartedEventAttributes(a) = &mut attributes {
             a.original_execution_run_id = decision.ms.key.run_id.to_string();
             a.first_workflow_task_backoff = Some(duration_to_proto(delay));
+            if let Some(expiration) = &mut a.workflow_execution_expiration_time {
+                let timeout = duration_from_proto(a.workflow_execution_timeout.as_ref());
+                *expiration = to_proto(now.plus(timeout));
+            }
         }
         decision.write_event(HistoryEvent {
             links: old.links,

@@ -68,6 +68,14 @@ impl MutableState {
             && (!self.is_running() || self.execution_info.zombie)
     }
 
+    /// Like [`Self::is_deletion_requested`], but also where such requests are not replicated.
+    pub fn awaits_removal(&self) -> bool {
+        let info = &self.execution_info;
+        let is_local = info.deletion_version == FailoverVersion::default();
+        self.is_deletion_requested()
+            || (is_local && info.deletion_time.is_some() && !self.is_running())
+    }
+
     /// Records a client's request to delete this closed run, and returns the tasks to store with it.
     pub fn request_deletion(&mut self, ctx: &DecisionContext<'_>) -> Vec<Task> {
         let mut tasks = vec![Task {
@@ -75,6 +83,9 @@ impl MutableState {
             fire_at: None,
             kind: TaskKind::DeleteExecution,
         }];
+        if !self.awaits_removal() {
+            self.execution_info.0.deletion_time = Some(ctx.now);
+        }
         if ctx.limits.replicates_unwritten_requests {
             self.execution_info.0.deletion_version = ctx.version;
             tasks.extend(self.sync_unwritten_requests());

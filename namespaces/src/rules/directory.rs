@@ -52,7 +52,7 @@ pub struct Topology {
 
 impl Topology {
     /// Returns `None` for a Temporal cluster, and for a peer that has not responded yet.
-    pub(crate) fn format_level(&self, name: &ClusterName) -> Option<proto_ids::FormatLevel> {
+    pub fn format_level(&self, name: &ClusterName) -> Option<proto_ids::FormatLevel> {
         let cluster = self.clusters.get(name)?;
         if *name == self.current {
             cluster.format_level

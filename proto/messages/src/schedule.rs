@@ -7,6 +7,9 @@ use crate::temporal::api::common::v1::{Payload, Payloads};
 /// What the workflow id of such a run has before the schedule's id.
 pub const ID_PREFIX: &str = "temporal-sys-scheduler:";
 
+/// The beginning of the identity under which a schedule starts and ends its workflows.
+pub const IDENTITY_PREFIX: &str = "temporal-scheduler-";
+
 /// Its workflow type.
 pub const WORKFLOW_TYPE: &str = "temporal-sys-scheduler-workflow";
 

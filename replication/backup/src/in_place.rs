@@ -6,6 +6,8 @@
 mod backup;
 mod family;
 mod live;
+mod notes;
+mod request;
 mod run;
 mod verdict;
 
@@ -107,10 +109,12 @@ pub(crate) async fn restore(
             backup
                 .read(&context, &ids, &mut workflows, &mut summary)
                 .await?;
+            live::confirm_deletions(&context, &mut workflows).await?;
         }
         families.add(ids, workflows);
     }
-    let (planned, mut outcomes) = families.finish();
+    let (mut planned, mut outcomes) = families.finish();
+    note_old_cluster(&context, &mut planned);
     if request.dry_run {
         outcomes.extend(planned.into_iter().map(|it| it.outcome));
     } else {
@@ -230,6 +234,22 @@ async fn choose(
         )));
     }
     Ok((ids, choice))
+}
+
+/// Once active, an earlier release reports the end of a child's old run to its restored parent.
+fn note_old_cluster(context: &Context<'_>, planned: &mut [Planned]) {
+    let topology = context.deps.clusters.topology();
+    let mut clusters = context.namespace.clusters.iter();
+    let Some(old) = clusters.find(|name| topology.format_level(name) < Some(FormatLevel::V7))
+    else {
+        return;
+    };
+    for parent in planned.iter_mut().filter(|it| !it.child_ids.is_empty()) {
+        parent.outcome.notes.push(format!(
+            "cluster {old} may tell it that its children were terminated; upgrade {old} to 0.7.0 \
+             before the namespace moves there"
+        ));
+    }
 }
 
 /// Writes children before their parents, because a new parent asks its children for their results.

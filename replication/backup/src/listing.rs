@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use namespaces::Namespace;
 use schema_store::{
     StoreError,
-    visibility::query::{Expr, Query},
+    visibility::query::{Column, Expr, Query, Value},
 };
 
 use crate::{
@@ -14,6 +14,7 @@ use crate::{
 };
 
 const PAGE_RUNS: usize = 1_000;
+const IDS_PER_QUERY: usize = 100;
 const ATTEMPTS: usize = 3;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -27,12 +28,51 @@ pub(crate) async fn workflow_ids(
 ) -> Result<BTreeSet<String>> {
     let query = parse(namespace, filters)?;
     await_visibility(deps, namespace).await?;
-    let (store, mut after) = (&deps.store.visibility, None);
     let mut ids = BTreeSet::new();
+    let add = |workflow_id, _| {
+        ids.insert(workflow_id);
+        ids.len() <= limit
+    };
+    list(deps, namespace, &query, add).await?;
+    Ok(ids)
+}
+
+/// Returns the listed runs of these workflows, as pairs of workflow id and run id.
+pub(crate) async fn runs_of(
+    deps: &BackupDeps,
+    namespace: &Namespace,
+    workflow_ids: &[&String],
+) -> Result<Vec<(String, String)>> {
+    let mut runs = Vec::new();
+    for ids in workflow_ids.chunks(IDS_PER_QUERY) {
+        let query = Query {
+            filter: Some(Expr::In {
+                column: Column::WorkflowId,
+                values: ids.iter().map(|id| Value::Text((*id).clone())).collect(),
+            }),
+            ..Query::default()
+        };
+        let add = |workflow_id, run_id| {
+            runs.push((workflow_id, run_id));
+            true
+        };
+        list(deps, namespace, &query, add).await?;
+    }
+    Ok(runs)
+}
+
+/// Calls `add` with the workflow id and the run id of each row, for as long as it returns true.
+async fn list(
+    deps: &BackupDeps,
+    namespace: &Namespace,
+    query: &Query,
+    mut add: impl FnMut(String, String) -> bool,
+) -> Result<()> {
+    let (store, mut after) = (&deps.store.visibility, None);
     loop {
         let page = async {
             let page = store
-                .visibility_list(&namespace.id, &query, PAGE_RUNS, after)
+                .visibility_list(&namespace.id, query, PAGE_RUNS, after)
                 .await;
             page.map_err(|error| match error {
                 StoreError::Invalid(cause) => Error::Refused(cause),
@@ -40,14 +80,11 @@ pub(crate) async fn workflow_ids(
             })
         };
         let page = in_time(page).await?;
-        ids.extend(
-            page.records
-                .into_iter()
-                .map(|row| row.workflow_id.to_string()),
-        );
+        let mut rows = page.records.iter();
+        let wants_more = rows.all(|row| add(row.workflow_id.to_string(), row.run_id.to_string()));
         after = page.next;
-        if after.is_none() || limit < ids.len() {
-            return Ok(ids);
+        if after.is_none() || !wants_more {
+            return Ok(());
         }
     }
 }
@@ -65,7 +102,8 @@ fn parse(namespace: &Namespace, filters: &[&str]) -> Result<Query> {
     Ok(all)
 }
 
-async fn await_visibility(deps: &BackupDeps, namespace: &Namespace) -> Result<()> {
+/// Waits until lists have every acknowledged write.
+pub(crate) async fn await_visibility(deps: &BackupDeps, namespace: &Namespace) -> Result<()> {
     for _ in 0..ATTEMPTS {
         if deps.history.await_visibility(namespace.id.as_str()).await == 0 {
             return in_time(deps.store.visibility.visibility_refresh()).await;

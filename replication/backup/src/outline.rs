@@ -8,8 +8,10 @@ use proto_failover::meridian::backup::v1::RepeatedActivity;
 use proto_ids::{NamespaceId, NamespaceName};
 use proto_messages::temporal::api::{
     common::v1::{Callback, callback::Variant},
+    enums::v1::VersioningBehavior,
     history::v1::{HistoryEvent, history_event::Attributes},
 };
+use xxhash_rust::xxh3::xxh3_64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outline {
@@ -21,6 +23,10 @@ pub(crate) struct Outline {
     pub pending: BTreeMap<i64, Pending>,
     pub has_completed_task: bool,
     pub is_paused: bool,
+    /// A hash of the override or the pin that the run had at its last completed workflow task.
+    pub versioning: Option<u64>,
+    /// A hash of its versioning override.
+    versioning_override: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -103,9 +109,13 @@ impl Outline {
                     run_id: Some(parent.run_id.clone()),
                 });
                 self.add_callbacks(&a.completion_callbacks);
+                self.versioning_override = a.versioning_override.as_ref().map(hash);
             }
             A::WorkflowExecutionOptionsUpdatedEventAttributes(a) => {
                 self.add_callbacks(&a.attached_completion_callbacks);
+                if a.unset_versioning_override || a.versioning_override.is_some() {
+                    self.versioning_override = a.versioning_override.as_ref().map(hash);
+                }
             }
             A::ChildWorkflowExecutionStartedEventAttributes(a) => {
                 if let Some(Pending::Child(child)) = self.pending.get_mut(&a.initiated_event_id) {
@@ -118,7 +128,12 @@ impl Outline {
                     *is_started = true;
                 }
             }
-            A::WorkflowTaskCompletedEventAttributes(_) => self.has_completed_task = true,
+            A::WorkflowTaskCompletedEventAttributes(a) => {
+                self.has_completed_task = true;
+                let is_pinned = a.versioning_behavior() == VersioningBehavior::Pinned;
+                let pinned = a.deployment_version.as_ref().filter(|_| is_pinned);
+                self.versioning = self.versioning_override.or(pinned.map(hash));
+            }
             A::WorkflowExecutionPausedEventAttributes(_) => self.is_paused = true,
             A::WorkflowExecutionUnpausedEventAttributes(_) => self.is_paused = false,
             _ => {}
@@ -135,12 +150,14 @@ impl Outline {
             })
     }
 
-    /// Returns the children that have started and not ended.
-    pub fn children(&self) -> impl Iterator<Item = &Relative> {
-        self.pending.values().filter_map(|pending| match pending {
-            Pending::Child(child) if child.run_id.is_some() => Some(child),
-            _ => None,
-        })
+    /// Returns the children that have started and not ended, by their initiating events.
+    pub fn children(&self) -> impl Iterator<Item = (i64, &Relative)> {
+        self.pending
+            .iter()
+            .filter_map(|(id, pending)| match pending {
+                Pending::Child(child) if child.run_id.is_some() => Some((*id, child)),
+                _ => None,
+            })
     }
 
     fn add_callbacks(&mut self, callbacks: &[Callback]) {
@@ -154,7 +171,12 @@ impl Outline {
     }
 }
 
-fn begun(event: &HistoryEvent) -> Option<Pending> {
+fn hash(message: &impl prost::Message) -> u64 {
+    xxh3_64(&message.encode_to_vec())
+}
+
+/// Returns the work that the event begins.
+pub(crate) fn begun(event: &HistoryEvent) -> Option<Pending> {
     use Attributes as A;
     macro_rules! relative {
         ($event:ident, $workflow_id:expr) => {

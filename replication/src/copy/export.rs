@@ -6,8 +6,8 @@ use futures::future::try_join_all;
 use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::time::{self, duration_to_proto};
 use proto_replication::meridian::replication::v1::{
-    ChangedActivity, ExportRunsRequest, ExportRunsResponse, ExportedRun, HistoryEnd, RecordKind,
-    RunRecord, RunState, RunToExport,
+    ChangedActivity, DeletionRequest, ExportRunsRequest, ExportRunsResponse, ExportedRun,
+    HistoryEnd, RecordKind, RunRecord, RunState, RunToExport,
 };
 use replication_peer::wire;
 use tonic::Status;
@@ -100,9 +100,12 @@ fn snapshot(run: &MutableState, omit_closed_by: Option<Timestamp>) -> Found {
     if info.ended_by_conflict || (info.zombie && run.is_running()) {
         return Found::Absent(RecordKind::Removed);
     }
+    let deletion = run.awaits_removal().then(|| DeletionRequest {
+        time: info.deletion_time.map(time::to_proto),
+    });
     let had_closed = |time| !run.is_running() && run.wall_time(info.close_time) <= time;
     // A batch job may be the very mistake that a restore undoes.
-    if run.batch.is_some() || omit_closed_by.is_some_and(had_closed) {
+    if run.batch.is_some() || (omit_closed_by.is_some_and(had_closed) && deletion.is_none()) {
         return Found::Omitted;
     }
     let state = wire::non_history_to_wire(run).map(|state| RunState {
@@ -120,6 +123,7 @@ fn snapshot(run: &MutableState, omit_closed_by: Option<Timestamp>) -> Found {
             state,
             skipped_time: (!skipped.is_zero()).then(|| duration_to_proto(skipped)),
             changed_activities: changed_activities(run),
+            deletion,
             ..record(&run.key, RecordKind::Events)
         },
         branch: run.versions.current().branch.clone(),

@@ -5,7 +5,7 @@ import json
 
 from temporalio import workflow
 from temporalio.api.workflowservice import v1 as api
-from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
+from temporalio.common import PinnedVersioningOverride, VersioningBehavior, WorkerDeploymentVersion
 from temporalio.service import RPCError
 from temporalio.worker import WorkerDeploymentConfig
 
@@ -59,6 +59,9 @@ async def run(rig):
         current = api.SetWorkerDeploymentCurrentVersionRequest(namespace="orders", deployment_name="shop", build_id="v1")
         await until("v1 is current", lambda: client.workflow_service.set_worker_deployment_current_version(current), retry_on=(RPCError,))
         handles = [await client.start_workflow(kind, id=f"{kind}-{n}", task_queue=QUEUE) for kind in COUNTS for n in range(COUNTS[kind])]
+        # They are skipped, so they cannot be the sample of their type.
+        pinned = PinnedVersioningOverride(WorkerDeploymentVersion("shop", "v1"))
+        handles += [await client.start_workflow("Rare", id=f"held-{n}", task_queue=QUEUE, versioning_override=pinned) for n in range(20)]
 
         async def are_waiting():
             return all([(await handle.describe()).history_length > 3 for handle in handles])

@@ -31,6 +31,7 @@ pub(crate) use self::{
     options::{check_priority, snake_case},
     priority::{requeue_inheriting, validate_priority},
     record::{pause, read_pause},
+    request_cancel::end_canceled,
     schedule::scheduled,
     state::Earlier,
 };

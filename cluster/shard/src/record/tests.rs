@@ -227,6 +227,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         repair_time: Timestamp::ZERO,
         remote_buffer: Vec::new(),
         deletion_version: FailoverVersion::default(),
+        deletion_time: None,
         kept_version: FailoverVersion::default(),
         last_running_clock: 0,
         receipts: Default::default(),
@@ -549,6 +550,7 @@ fn what_is_written_is_read() {
         repair_time: Timestamp::from_nanos(50),
         remote_buffer: Vec::new(),
         deletion_version: FailoverVersion::default(),
+        deletion_time: None,
         kept_version: FailoverVersion::default(),
         ..(*later.execution_info).clone()
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cluster_core::{BUFFERED, EventBatch, request::is_reappliable};
 use proto_ids::Timestamp;
 use proto_messages::{
@@ -92,7 +93,9 @@ pub(super) fn cut(record: &RunRecord, at: Timestamp) -> Result<Cut, Malformed> {
     }
     // A reset run begins with the old events of its base, but did not exist before its reset.
     let is_reset_later = (cut.later.iter()).any(|event| is_reset_to(event, &record.run_id));
-    if is_reset_later || is_recreated_closed(&cut, &record.run_id) {
+    // Nor did a run that was restored as a closed run exist before that close.
+    let is_restored_later = !cut.later.is_empty() && is_of_other_run(&cut.kept, &record.run_id);
+    if is_reset_later || is_restored_later {
         let kept = std::mem::take(&mut cut.kept).into_iter();
         cut.later.splice(..0, kept.flat_map(|batch| batch.events));
         return Ok(cut);
@@ -157,18 +160,31 @@ fn as_buffered(mut events: Vec<HistoryEvent>) -> Vec<HistoryEvent> {
     events
 }
 
-/// Whether the events are those of another run, which was deleted and restored as a closed run. No
-/// event has the time of that restore, but it followed the close.
-fn is_recreated_closed(cut: &Cut, run_id: &str) -> bool {
-    let mut kept = cut.kept.iter().flat_map(|batch| &batch.events);
+/// Whether the record begins a run that was restored as a closed run, after its deletion.
+pub(super) fn is_restored_closed(record: &RunRecord) -> bool {
+    let decode = |batches: &[Bytes]| {
+        let blobs = Vec::from_iter(batches.iter().cloned().map(wire::blob));
+        wire::batches_from_blobs(&blobs).unwrap_or_default()
+    };
+    // The first batch rules out almost every run.
+    let first = record
+        .batches
+        .get(..1)
+        .filter(|_| record.first_event_id == 1);
+    first.is_some_and(|first| is_of_other_run(&decode(first), &record.run_id))
+        && is_of_other_run(&decode(&record.batches), &record.run_id)
+}
+
+/// Whether the events are those of another run, and no reset has made them this run's.
+fn is_of_other_run(batches: &[EventBatch], run_id: &str) -> bool {
+    let mut events = batches.iter().flat_map(|batch| &batch.events);
     let Some(Attributes::WorkflowExecutionStartedEventAttributes(started)) =
-        kept.next().and_then(|event| event.attributes.as_ref())
+        events.next().and_then(|event| event.attributes.as_ref())
     else {
         return false;
     };
     !["", run_id].contains(&started.original_execution_run_id.as_str())
-        && !cut.later.is_empty()
-        && !kept.any(|event| is_reset_to(event, run_id))
+        && !events.any(|event| is_reset_to(event, run_id))
 }
 
 fn is_reset_to(event: &HistoryEvent, run_id: &str) -> bool {

@@ -41,13 +41,14 @@ pub(super) async fn additions(
         return Ok(None);
     }
     let runs = survey(deps, &copy.source, copy.time, &mut progress.clone(), |_| ()).await?;
-    let mut by_type = BTreeMap::<String, String>::new();
+    let mut by_type = BTreeMap::new();
     for run in runs {
         let RunState::Open(run) = run.state else {
             continue;
         };
         if run.outline.has_completed_task && !run.outline.is_paused {
-            let chosen = by_type.entry(run.outline.workflow_type);
+            // A run that is pinned to another version is skipped, so it cannot stand for the rest.
+            let chosen = by_type.entry((run.outline.workflow_type, run.outline.versioning));
             let chosen = chosen.or_insert_with(|| run.run_id.clone());
             if is_drawn(&run.run_id, percent) {
                 *chosen = run.run_id;

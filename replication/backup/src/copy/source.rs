@@ -14,7 +14,7 @@ use replication_backup_log::{
     times,
 };
 
-use super::{pace::Pace, sample::Sample};
+use super::{cut::is_restored_closed, pace::Pace, sample::Sample};
 use crate::{
     deps::BackupDeps,
     error::{Error, Result},
@@ -267,6 +267,8 @@ fn page_of(segment: Segment, time: Timestamp) -> Page {
             });
         }
         match record.kind() {
+            // No event has the time of that restore, so only its segment can date it.
+            RecordKind::Events if !has_earlier_changes && is_restored_closed(&record) => {}
             RecordKind::Events => page.records.push(record),
             RecordKind::Removed | RecordKind::RemovedUnread if is_past => page.records.push(record),
             RecordKind::Removed => {}

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use cluster_archive::{ArchiveError, canonical_uri};
 use futures::{StreamExt, stream};
 use proto_failover::meridian::backup::v1::{Segment, WorkflowRestore, WorkflowRestoreStep};
-use proto_replication::meridian::replication::v1::RecordKind;
+use proto_replication::meridian::replication::v1::{RecordKind, RunRecord};
 use replication_backup_log::{
     Catalog, Objects, READ_AHEAD,
     chain::{end_segment, segment_name},
@@ -31,7 +31,7 @@ pub(super) struct Backup {
     objects: Objects,
     /// From the last base before the mistake to the end of the backup.
     segments: Vec<SegmentName>,
-    /// The workflows of which a run was deleted, or has expired, since the mistake.
+    /// The workflows of which a run was deleted, is being deleted, or has expired, since the mistake.
     removed_ids: BTreeSet<String>,
     skips_damaged: bool,
 }
@@ -128,13 +128,15 @@ impl Backup {
             if read_time.plus(READ_AHEAD) < context.at {
                 break;
             }
-            let removals = segment.records.into_iter().filter(|record| {
-                matches!(
-                    record.kind(),
-                    RecordKind::Removed | RecordKind::RemovedUnread
-                )
-            });
+            let is_removal = |record: &RunRecord| {
+                record.deletion.is_some()
+                    || matches!(
+                        record.kind(),
+                        RecordKind::Removed | RecordKind::RemovedUnread
+                    )
+            };
             if context.at < read_time {
+                let removals = segment.records.into_iter().filter(is_removal);
                 ids.extend(removals.map(|record| record.workflow_id));
             }
         }

@@ -9,22 +9,21 @@ use namespaces::Namespace;
 use proto_failover::meridian::backup::v1::{RestoredWorkflow, WorkflowOutcome};
 use proto_ids::{Timestamp, WorkflowId};
 use proto_messages::{
-    Wire, schedule,
+    schedule,
     temporal::api::{
         enums::v1::EventType,
-        history::v1::{History, HistoryEvent, history_event::Attributes},
+        history::v1::{HistoryEvent, history_event::Attributes},
     },
 };
-use proto_replication::meridian::replication::v1::{RecreateRunRequest, RunRecord};
+use proto_replication::meridian::replication::v1::RecreateRunRequest;
 
 use super::{
+    notes::{self, repeated_activities},
+    request::request,
     run::{Origin, Run, Workflow, Workflows},
     verdict::{Choice, Verdict, decide, is_child_termination},
 };
-use crate::{
-    copy::reported_activity,
-    outline::{Outline, Pending, Relative, scheduled_activity},
-};
+use crate::outline::{Outline, Relative};
 
 pub(super) struct Families {
     namespace: Arc<Namespace>,
@@ -89,26 +88,26 @@ impl Families {
             let Some(Verdict::Continue { run, cut }) = self.verdict(&id) else {
                 continue;
             };
-            let outline = outline_before(run, cut);
-            let own = |other: &&Relative| self.is_own(other);
-            let parent = outline
-                .parent
-                .as_ref()
-                .filter(own)
-                .map(|it| it.workflow_id.clone());
-            let children = outline
-                .children()
-                .filter(own)
-                .filter(|it| !was_canceled_by(run, cut, it));
-            let children = Vec::from_iter(children.map(|it| it.workflow_id.clone()));
-            for other in children.iter().chain(&parent) {
-                if !self.workflows.contains_key(other) {
-                    self.unread.insert(other.clone());
+            let outline = run.outline_before(cut);
+            let parent = outline.parent.as_ref().filter(|it| self.is_own(it));
+            let children = outline.children().filter(|(_, it)| self.is_own(it));
+            let children = Vec::from_iter(children.map(|(initiated, child)| {
+                let choice = if was_canceled_by(run, cut, initiated, child) {
+                    Choice::CanceledChild
+                } else {
+                    Choice::Named
+                };
+                (child, choice)
+            }));
+            for other in children.iter().map(|(child, _)| *child).chain(parent) {
+                if !self.workflows.contains_key(&other.workflow_id) {
+                    self.unread.insert(other.workflow_id.clone());
                 }
             }
-            for child in children {
-                if self.chosen.insert(child.clone(), Choice::Named) != Some(Choice::Named) {
-                    undecided.push(child);
+            for (child, choice) in children {
+                if self.chosen.get(&child.workflow_id) < Some(&choice) {
+                    self.chosen.insert(child.workflow_id.clone(), choice);
+                    undecided.push(child.workflow_id.clone());
                 }
             }
         }
@@ -119,28 +118,37 @@ impl Families {
         let (mut planned, mut unchanged) = (Vec::new(), Vec::new());
         let mut parents = BTreeMap::new();
         for (id, choice) in &self.chosen {
-            match self.verdict(id) {
-                Some(Verdict::Continue { run, cut }) => {
-                    planned.push(self.continuation(run, cut, &mut parents));
-                }
-                Some(Verdict::PutBack(run)) => planned.push(Planned {
+            let (Some(verdict), Some(workflow)) = (self.verdict(id), self.workflows.get(id)) else {
+                unchanged.extend(self.obstacle(id, *choice));
+                continue;
+            };
+            let notes = notes::of(workflow, &verdict, self.at, *choice);
+            let mut plan = match verdict {
+                Verdict::Continue { run, cut } => self.continuation(run, cut, &mut parents),
+                Verdict::PutBack(run) => Planned {
                     outcome: replacement(run, WorkflowOutcome::RestoredClosed),
                     request: request(run, i64::MAX, None),
                     child_ids: BTreeSet::new(),
-                }),
-                Some(Verdict::Unchanged(outcome, run)) => {
+                },
+                Verdict::Unchanged(outcome, run) => {
                     // Retention, resets and parents that finish end runs all the time.
-                    let is_routine = [
-                        WorkflowOutcome::Finished,
-                        WorkflowOutcome::NotFound,
-                        WorkflowOutcome::Open,
-                    ];
-                    if *choice != Choice::Mistaken || !is_routine.contains(&outcome) {
-                        unchanged.push(self.unchanged(id, outcome, run));
-                    }
+                    let is_routine = *choice == Choice::Mistaken
+                        && notes.is_empty()
+                        && matches!(
+                            outcome,
+                            WorkflowOutcome::Finished
+                                | WorkflowOutcome::NotFound
+                                | WorkflowOutcome::Open
+                        );
+                    unchanged.extend((!is_routine).then(|| RestoredWorkflow {
+                        notes,
+                        ..left_unchanged(id, outcome, run)
+                    }));
+                    continue;
                 }
-                None => unchanged.extend(self.obstacle(id, *choice)),
-            }
+            };
+            plan.outcome.notes.extend(notes);
+            planned.push(plan);
         }
         (planned, unchanged)
     }
@@ -177,46 +185,13 @@ impl Families {
         })
     }
 
-    fn unchanged(&self, id: &str, outcome: WorkflowOutcome, run: Option<&Run>) -> RestoredWorkflow {
-        let Some(run) = run else {
-            return RestoredWorkflow {
-                workflow_id: id.to_owned(),
-                outcome: outcome.into(),
-                ..RestoredWorkflow::default()
-            };
-        };
-        let mut report = replacement(run, outcome);
-        if outcome != WorkflowOutcome::AlreadyRestored {
-            report.new_run_id.clear();
-        }
-        let is_canceled = |event: &HistoryEvent| {
-            event.event_type() == EventType::WorkflowExecutionCancelRequested
-                && self.at < run.time_of(event)
-        };
-        if outcome == WorkflowOutcome::Open && run.events().any(is_canceled) {
-            report
-                .notes
-                .push("its cancellation was requested after that time".to_owned());
-        }
-        if outcome == WorkflowOutcome::Finished
-            && let Some(close) = run.close()
-            && close.event_type() != EventType::WorkflowExecutionCompleted
-        {
-            let kind = close.event_type();
-            report.notes.push(format!(
-                "it ended with {kind:?}; `temporal workflow reset` can continue it"
-            ));
-        }
-        report
-    }
-
     fn continuation(
         &self,
         run: &Run,
         cut: i64,
         parents: &mut BTreeMap<String, Option<Waiting>>,
     ) -> Planned {
-        let outline = outline_before(run, cut);
+        let outline = run.outline_before(cut);
         let mut outcome = replacement(run, WorkflowOutcome::Restored);
         let mut parent_run_id = None;
         if let Some(parent) = &outline.parent {
@@ -228,34 +203,21 @@ impl Families {
             parent_run_id = waiting.map(|it| it.run_id.clone());
             outcome.notes.extend(self.parent_note(run, parent, waiting));
         }
-        outcome.notes.extend(self.notes(run, cut, &outline));
-        let later = run.events().filter(|event| cut <= event.event_id);
-        let finished = BTreeSet::from_iter(later.clone().filter_map(reported_activity));
-        let pending = outline
-            .activities()
-            .filter(|(id, _)| !finished.contains(id));
-        outcome
-            .activities
-            .extend(pending.map(|(_, activity)| activity.clone()));
-        for event in later {
-            outcome
-                .activities
-                .extend(scheduled_activity(event).map(|mut activity| {
-                    activity.has_finished = finished.contains(&event.event_id);
-                    activity
-                }));
-        }
+        let child_notes = outline.children().filter_map(|(_, it)| self.child_note(it));
+        outcome.notes.extend(child_notes);
+        let repeated = repeated_activities(run, cut, &outline);
+        outcome.activities = repeated.map(|(_, activity)| activity.clone()).collect();
         let mut request = request(run, cut, parent_run_id);
         // The new run asks its children for their results, and they may be running again.
         request.later_events.retain(|event| {
             !is_child_termination(run, event, self.at)
                 && event.event_type() != EventType::ChildWorkflowExecutionCanceled
         });
-        let children = outline.children().filter(|child| self.is_own(child));
+        let children = outline.children().filter(|(_, child)| self.is_own(child));
         Planned {
             outcome,
             request,
-            child_ids: children.map(|child| child.workflow_id.clone()).collect(),
+            child_ids: children.map(|(_, it)| it.workflow_id.clone()).collect(),
         }
     }
 
@@ -267,7 +229,7 @@ impl Families {
         {
             return Some(Waiting {
                 run_id: run.record.run_id.clone(),
-                outline: outline_before(run, i64::MAX),
+                outline: run.outline_before(i64::MAX),
                 is_ended: false,
             });
         }
@@ -276,7 +238,7 @@ impl Families {
         };
         Some(Waiting {
             run_id: run.new_run_id(),
-            outline: outline_before(run, cut),
+            outline: run.outline_before(cut),
             is_ended: !matches!(self.verdict(id), Some(Verdict::Continue { .. })),
         })
     }
@@ -327,47 +289,20 @@ impl Families {
         }
     }
 
-    fn notes(&self, run: &Run, cut: i64, outline: &Outline) -> Vec<String> {
-        let mut notes = Vec::new();
-        if run.close().is_none() {
-            notes.push(
-                "it was deleted before the backup had read its last events, so it may repeat work"
-                    .to_owned(),
-            );
+    fn child_note(&self, child: &Relative) -> Option<String> {
+        if !self.is_own(child) {
+            let name = child.text();
+            Some(format!(
+                "its child {name} is in another namespace, and is not restored"
+            ))
+        } else if self.is_lost(child) {
+            let name = &child.workflow_id;
+            Some(format!(
+                "its child {name} no longer exists, so it may wait for ever"
+            ))
+        } else {
+            None
         }
-        for url in &outline.callback_urls {
-            notes.push(format!(
-                "its caller at {url} has seen it end, and may ignore its result"
-            ));
-        }
-        for event in run.events().filter(|event| event.event_id < cut) {
-            if let Some(Attributes::ChildWorkflowExecutionTerminatedEventAttributes(a)) =
-                &event.attributes
-                && let Some(child) = a.workflow_execution.as_ref()
-                && is_child_termination(run, event, self.at)
-            {
-                notes.push(format!(
-                    "it has seen the termination of its child {}",
-                    child.workflow_id
-                ));
-            }
-        }
-        for pending in outline.pending.values() {
-            match pending {
-                Pending::Child(child) if child.run_id.is_none() => {}
-                Pending::Child(child) if !self.is_own(child) => {
-                    notes.push(format!("its child {} is in another namespace, and is not restored", child.text()));
-                }
-                Pending::Child(child) if self.is_lost(child) => {
-                    notes.push(format!("its child {} no longer exists, so it may wait for ever", child.workflow_id));
-                }
-                Pending::Operation { name, .. } => notes.push(format!(
-                    "it waits for the Nexus operation {name}, whose result is lost if it has arrived since the mistake"
-                )),
-                _ => {}
-            }
-        }
-        notes
     }
 
     /// Whether no run of the child's chain can report to its parent.
@@ -399,7 +334,7 @@ impl Families {
 
 impl Waiting {
     fn awaits(&self, run: &Run) -> bool {
-        self.outline.children().any(|child| {
+        self.outline.children().any(|(_, child)| {
             child.workflow_id == run.record.workflow_id
                 && child.run_id.as_deref() == Some(run.first_run_id())
         })
@@ -412,22 +347,30 @@ fn is_workflow(id: &str) -> bool {
         && !id.starts_with(WorkflowId::OPERATION_PREFIX)
 }
 
-fn outline_before(run: &Run, cut: i64) -> Outline {
-    let mut outline = Outline::default();
-    for event in run.events().take_while(|event| event.event_id < cut) {
-        outline.add(event);
-    }
-    outline
-}
-
-/// Whether the workflow's own code had asked the child to cancel, which is no mistake.
-fn was_canceled_by(run: &Run, cut: i64, child: &Relative) -> bool {
-    let mut events = run.events().filter(|event| event.event_id < cut);
+/// Whether the workflow's own code had asked a pending child to cancel.
+fn was_canceled_by(run: &Run, cut: i64, initiated_event_id: i64, child: &Relative) -> bool {
+    let events = run.events();
+    let mut events = events.filter(|event| (initiated_event_id..cut).contains(&event.event_id));
     events.any(|event| {
         matches!(&event.attributes,
             Some(Attributes::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(a))
                 if a.workflow_execution.as_ref().is_some_and(|it| it.workflow_id == child.workflow_id))
     })
+}
+
+fn left_unchanged(id: &str, outcome: WorkflowOutcome, run: Option<&Run>) -> RestoredWorkflow {
+    let Some(run) = run else {
+        return RestoredWorkflow {
+            workflow_id: id.to_owned(),
+            outcome: outcome.into(),
+            ..RestoredWorkflow::default()
+        };
+    };
+    let mut report = replacement(run, outcome);
+    if outcome != WorkflowOutcome::AlreadyRestored {
+        report.new_run_id.clear();
+    }
+    report
 }
 
 fn replacement(run: &Run, outcome: WorkflowOutcome) -> RestoredWorkflow {
@@ -439,50 +382,5 @@ fn replacement(run: &Run, outcome: WorkflowOutcome) -> RestoredWorkflow {
         new_run_id: run.new_run_id(),
         workflow_type: workflow_type.unwrap_or_default().name,
         ..RestoredWorkflow::default()
-    }
-}
-
-/// A child names its parent's new run, so that only that run's parent-close policy can end it.
-fn request(run: &Run, cut: i64, parent_run_id: Option<String>) -> RecreateRunRequest {
-    let kept = run.batches.iter().map(|batch| {
-        let events = batch.events.iter().filter(|event| event.event_id < cut);
-        History {
-            events: events.cloned().collect(),
-        }
-    });
-    let mut kept = Vec::from_iter(kept.filter(|batch| !batch.events.is_empty()));
-    let first = kept.first_mut().and_then(|batch| batch.events.first_mut());
-    if let Some(Attributes::WorkflowExecutionStartedEventAttributes(started)) =
-        first.and_then(|event| event.attributes.as_mut())
-    {
-        // An empty id means the run's own, which is about to change.
-        started.first_execution_run_id = run.first_run_id().to_owned();
-        if started.original_execution_run_id.is_empty() {
-            started
-                .original_execution_run_id
-                .clone_from(&run.record.run_id);
-        }
-        if let Some((parent, run_id)) = started
-            .parent_workflow_execution
-            .as_mut()
-            .zip(parent_run_id)
-        {
-            parent.run_id = run_id;
-        }
-    }
-    let buffered = run.record.state.iter().flat_map(|state| &state.buffered);
-    let later = run.events().filter(|event| cut <= event.event_id);
-    RecreateRunRequest {
-        record: Some(RunRecord {
-            first_event_id: 1,
-            batches: kept.iter().map(Wire::to_wire).collect(),
-            ..run.record.clone()
-        }),
-        new_run_id: run.new_run_id(),
-        later_events: later
-            .chain(buffered.flat_map(|it| &it.events))
-            .cloned()
-            .collect(),
-        ..RecreateRunRequest::default()
     }
 }

@@ -22,6 +22,7 @@ use super::Context;
 use crate::{
     copy::is_close,
     error::{Error, Result},
+    outline::Outline,
 };
 
 /// The encoded histories that one request keeps. Decoded, they take several times as much.
@@ -54,6 +55,8 @@ pub(super) struct Workflow {
     pub stored_run_ids: BTreeSet<String>,
     /// Why runs could not be read, by run id.
     pub damage: BTreeMap<String, String>,
+    /// The runs whose deletion was requested before the mistake.
+    pub intended_deletions: BTreeSet<String>,
 }
 
 pub(super) struct Workflows {
@@ -85,6 +88,11 @@ impl Run {
             .unwrap_or(&self.record.run_id)
     }
 
+    /// Whether it has been removed, or will be.
+    pub fn is_deleted(&self) -> bool {
+        self.origin == Origin::Backup || self.record.deletion.is_some()
+    }
+
     pub fn close(&self) -> Option<&HistoryEvent> {
         self.events().next_back().filter(|event| is_close(event))
     }
@@ -101,10 +109,26 @@ impl Run {
         IdSeed(xxh3_128(name.as_bytes()).to_be_bytes()).uuid(0)
     }
 
+    pub fn outline_before(&self, cut: i64) -> Outline {
+        let mut outline = Outline::default();
+        for event in self.events().take_while(|event| event.event_id < cut) {
+            outline.add(event);
+        }
+        outline
+    }
+
     fn next_event_id(&self) -> i64 {
         self.events()
             .next_back()
             .map_or(1, |event| event.event_id + 1)
+    }
+}
+
+impl Workflow {
+    /// Whether a restore has created the run's successor.
+    pub fn is_replaced(&self, run: &Run) -> bool {
+        let id = run.new_run_id();
+        self.runs.contains_key(&id) || self.stored_run_ids.contains(&id)
     }
 }
 
@@ -137,7 +161,8 @@ impl Workflows {
     pub fn add(&mut self, mut record: RunRecord, origin: Origin) -> Result<()> {
         let workflow = self.by_id.entry(record.workflow_id.clone()).or_default();
         let run_id = record.run_id.clone();
-        if origin == Origin::Backup && workflow.stored_run_ids.contains(&run_id) {
+        let is_stored = origin == Origin::Backup && workflow.stored_run_ids.contains(&run_id);
+        if is_stored || workflow.intended_deletions.contains(&run_id) {
             return Ok(());
         }
         let earlier = workflow.runs.remove(&run_id);
@@ -170,6 +195,12 @@ impl Workflows {
         let closed = run.close().map(|event| run.time_of(event));
         run.has_expired = closed.is_some_and(|time| time.plus(self.retention) <= self.now);
         if run.has_expired && closed <= Some(self.at) {
+            return Ok(());
+        }
+        // A removal follows its request by up to a minute, so it can be after the mistake.
+        let requested = run.record.deletion.and_then(|it| it.time);
+        if requested.is_some() && times::from_wire(requested) <= self.at {
+            workflow.intended_deletions.insert(run_id);
             return Ok(());
         }
         self.bytes += run.bytes;

@@ -3,9 +3,12 @@
 use cluster_core::{DELETION_REASON, PARENT_CLOSE_REASON, RESETTER, SERVER};
 use proto_failover::meridian::backup::v1::WorkflowOutcome;
 use proto_ids::Timestamp;
-use proto_messages::temporal::api::{
-    enums::v1::EventType,
-    history::v1::{HistoryEvent, history_event::Attributes},
+use proto_messages::{
+    schedule,
+    temporal::api::{
+        enums::v1::EventType,
+        history::v1::{HistoryEvent, history_event::Attributes},
+    },
 };
 
 use super::run::{Origin, Run, Workflow};
@@ -17,6 +20,8 @@ pub(super) enum Choice {
     Mistaken,
     /// By a query.
     Matched,
+    /// As a child that its restored parent had asked to cancel, which is no mistake.
+    CanceledChild,
     /// By its id, or as the child of a workflow that is restored.
     Named,
 }
@@ -34,8 +39,8 @@ pub(super) enum Verdict<'a> {
 }
 
 /// The event with which something from outside ended a run.
-struct Ending {
-    event_id: i64,
+pub(super) struct Ending {
+    pub event_id: i64,
     /// The least choice that undoes it.
     needs: Choice,
 }
@@ -53,15 +58,17 @@ pub(super) fn decide(workflow: &Workflow, at: Timestamp, choice: Choice) -> Verd
         return Verdict::Unchanged(outcome, None);
     };
     let undone_from = |run: &Run| match ending(run, at) {
-        Some(ending) => (ending.needs <= choice).then_some(ending.event_id),
+        Some(ending) if ending.needs <= choice => {
+            // A termination may have followed a wrong cancellation, to stop its clean-up.
+            let earlier = cancellation(run, at).filter(|it| it.needs <= choice);
+            Some(earlier.unwrap_or(ending).event_id)
+        }
+        Some(_) => None,
         // It was deleted before the backup had read its termination.
         None if run.close().is_none() && run.origin == Origin::Backup => Some(i64::MAX),
         None => None,
     };
-    let is_replaced = |run: &&Run| {
-        let id = run.new_run_id();
-        workflow.runs.contains_key(&id) || workflow.stored_run_ids.contains(&id)
-    };
+    let is_replaced = |run: &&Run| workflow.is_replaced(run);
     let is_of_other_chain = |run: &&Run| run.first_run_id() != last.first_run_id();
     // A later use of the id is never replaced, nor restored in place of the earlier workflow.
     let mut victims = runs().filter(|run| undone_from(run).is_some() && !is_replaced(run));
@@ -75,7 +82,7 @@ pub(super) fn decide(workflow: &Workflow, at: Timestamp, choice: Choice) -> Verd
             run: last,
             cut: first_unprocessed_termination(last, at, event_id).unwrap_or(event_id),
         },
-        _ if last.origin == Origin::Backup && !last.has_expired => Verdict::PutBack(last),
+        _ if last.is_deleted() && !last.has_expired => Verdict::PutBack(last),
         (None, Some(replaced)) => Verdict::Unchanged(Outcome::AlreadyRestored, Some(replaced)),
         _ if last.close().is_none() => Verdict::Unchanged(Outcome::Open, Some(last)),
         _ => Verdict::Unchanged(Outcome::Finished, Some(last)),
@@ -100,31 +107,42 @@ fn ending(run: &Run, at: Timestamp) -> Option<Ending> {
             event_id: close.event_id,
             needs: match (a.identity.as_str(), a.reason.as_str()) {
                 (RESETTER, _) => return None,
+                (identity, _) if is_schedule(identity) => Choice::Named,
                 // A parent that finishes normally does that too.
-                (SERVER, PARENT_CLOSE_REASON) => Choice::Named,
+                (SERVER, PARENT_CLOSE_REASON) => Choice::CanceledChild,
                 (SERVER, DELETION_REASON) => Choice::Mistaken,
                 (SERVER, _) => Choice::Matched,
                 _ => Choice::Mistaken,
             },
         }),
-        Attributes::WorkflowExecutionCanceledEventAttributes(_) => run.events().find_map(|event| {
-            let Some(Attributes::WorkflowExecutionCancelRequestedEventAttributes(a)) =
-                &event.attributes
-            else {
-                return None;
-            };
-            let by_workflow = a.external_workflow_execution.is_some();
-            (at < run.time_of(event)).then_some(Ending {
-                event_id: event.event_id,
-                needs: if by_workflow {
-                    Choice::Named
-                } else {
-                    Choice::Matched
-                },
-            })
-        }),
+        Attributes::WorkflowExecutionCanceledEventAttributes(_) => cancellation(run, at),
         _ => None,
     }
+}
+
+/// Returns the request to cancel the run, if it came after `at`.
+pub(super) fn cancellation(run: &Run, at: Timestamp) -> Option<Ending> {
+    run.events().find_map(|event| {
+        let Some(Attributes::WorkflowExecutionCancelRequestedEventAttributes(a)) =
+            &event.attributes
+        else {
+            return None;
+        };
+        let by_client = a.external_workflow_execution.is_none() && !is_schedule(&a.identity);
+        (at < run.time_of(event)).then_some(Ending {
+            event_id: event.event_id,
+            needs: if by_client {
+                Choice::Matched
+            } else {
+                Choice::Named
+            },
+        })
+    })
+}
+
+/// Whether a schedule's overlap policy has made the request.
+fn is_schedule(identity: &str) -> bool {
+    identity.starts_with(schedule::IDENTITY_PREFIX)
 }
 
 /// A mistake that hits a child just before its parent leaves an event in the parent. It can be

@@ -13,7 +13,9 @@ use proto_messages::temporal::api::{
 use crate::{
     Refusal,
     command::{Check, CommandError, Write},
+    decision::Decision,
     event::Attributes,
+    limits::SERVER,
     payload,
 };
 
@@ -99,5 +101,21 @@ pub(super) fn write(
             },
         ))?;
     cx.done.needs_workflow_task = true;
+    Ok(())
+}
+
+/// Records as canceled the activities that the workflow has asked to cancel, and no worker has.
+pub(crate) fn end_canceled(decision: &mut Decision<'_>) -> Result<(), Refusal> {
+    let canceled = (decision.ms.activities.values())
+        .filter(|it| it.cancel_requested_event_id != EventId::default() && !it.is_started())
+        .map(|activity| ActivityTaskCanceledEventAttributes {
+            latest_cancel_requested_event_id: activity.cancel_requested_event_id.get(),
+            scheduled_event_id: activity.scheduled_event_id.get(),
+            identity: SERVER.to_owned(),
+            ..Default::default()
+        });
+    for attributes in Vec::from_iter(canceled) {
+        decision.write(Attributes::ActivityTaskCanceledEventAttributes(attributes))?;
+    }
     Ok(())
 }

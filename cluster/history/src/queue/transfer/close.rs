@@ -171,16 +171,24 @@ async fn has_reset_run(shard: &Shard, closed: &Closed) -> Result<bool, Outcome> 
     if closed.reset_run_id.is_empty() {
         return Ok(false);
     }
-    let key = RunKey {
-        run_id: closed.reset_run_id.clone(),
-        ..closed.key.clone()
+    // A copy can name a reset that followed its time, so the reset run must exist. If that run has
+    // been deleted and restored, the current run stands for it.
+    let is_successor = |run: &MutableState| {
+        run.key.run_id != closed.key.run_id && run.start.first_run_id == closed.first_run_id
     };
-    match Box::pin(shard.read(&key, |_| ())).await {
-        Ok(()) => Ok(true),
-        // A restore can name a reset that followed its time.
-        Err(ReadError::NotFound) => Ok(false),
-        Err(error) => Err(after_read(error)),
+    for run_id in [closed.reset_run_id.clone(), RunId::default()] {
+        let is_named = !run_id.is_empty();
+        let key = RunKey {
+            run_id,
+            ..closed.key.clone()
+        };
+        match Box::pin(shard.read(&key, is_successor)).await {
+            Ok(is_successor) => return Ok(is_named || is_successor),
+            Err(ReadError::NotFound) => {}
+            Err(error) => return Err(after_read(error)),
+        }
     }
+    Ok(false)
 }
 
 fn closed(ms: &MutableState) -> Closed {
@@ -252,11 +260,19 @@ pub async fn execute(
 }
 
 async fn notify_all(deps: &ExecutorDeps, shard: &Shard, run: &RunKey, closed: Closed) -> Outcome {
-    let closed = match with_close_event(shard, run, closed).await {
+    let mut closed = match with_close_event(shard, run, closed).await {
         Ok(Some(closed)) => closed,
         Ok(None) => return Outcome::Done,
         Err(outcome) => return outcome,
     };
+    // The clean-up of a canceled child would run after the resume, and undo the original's work.
+    let namespace = deps.registry.by_id(&run.namespace_id);
+    if namespace.is_some_and(|it| it.is_inert_copy()) && InheritedClose::of(deps, &closed).is_none()
+    {
+        for child in &mut closed.children {
+            child.parent_close_policy = ParentClosePolicy::Terminate;
+        }
+    }
     let mut outcome = Outcome::Done;
     if let Some(parent) = closed.parent_to_notify() {
         outcome = notify_parent(deps, &closed, parent).await;

@@ -8,6 +8,7 @@ use proto_messages::{
         history::v1 as internal,
         record::v1::{ActionClosed, ActionStarted, RunningCheck, ScheduleReported},
     },
+    schedule::IDENTITY_PREFIX,
     temporal::api::{
         common::v1::WorkflowExecution, enums::v1::WorkflowExecutionStatus,
         workflowservice::v1 as public,
@@ -97,7 +98,7 @@ struct Acting<'a> {
 impl Acting<'_> {
     fn identity(&self) -> String {
         let id = &self.actions.schedule_id;
-        format!("temporal-scheduler-{}-{id}", self.namespace)
+        format!("{IDENTITY_PREFIX}{}-{id}", self.namespace)
     }
 
     /// Starts one workflow. One that cannot be started, now or later, is reported without a run.

@@ -181,3 +181,27 @@ async fn each_kind_of_workflow_gets_its_outcome_and_a_switchover_keeps_it() {
     );
     stop([west, east]).await;
 }
+
+#[tokio::test]
+async fn a_deletion_counts_from_its_request_and_not_from_the_removal() {
+    let storage = Storage::new().await;
+    let (west, east) = storage.backed_up_pair().await;
+    for id in ["intended", "pending"] {
+        start_workflow(&west, "orders", id).await;
+        terminate(&west, id).await;
+    }
+    sleep(Duration::from_secs(30)).await;
+    delete(&west, "intended").await;
+    let at = scenarios_sim::test_env::env().clock.now_nanos() / 1_000_000_000 + 1;
+    sleep(Duration::from_millis(1_100)).await;
+    delete(&west, "pending").await;
+
+    let restored = restore(&west, &format!("--at {at} --terminated-or-deleted")).await;
+    assert_eq!(restored, (0, vec!["pending restored_closed".to_owned()]));
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(
+        events(&west, "pending").await.last(),
+        Some(&EventType::WorkflowExecutionTerminated)
+    );
+    stop([west, east]).await;
+}

@@ -9,6 +9,7 @@ use proto_replication::meridian::replication::v1::RunRecord;
 use replication_backup_log::times;
 
 use super::*;
+use crate::in_place::notes;
 
 type Event = (i64, EventType, Option<Attributes>);
 
@@ -78,13 +79,23 @@ fn stored(events: Vec<Event>) -> Run {
     run("a", "a", Origin::Namespace, events)
 }
 
-fn verdict(runs: Vec<Run>, choice: Choice) -> String {
+const AT: Timestamp = Timestamp::from_millis(10_000);
+
+fn workflow(runs: Vec<Run>) -> Workflow {
     let runs = runs.into_iter().map(|run| (run.record.run_id.clone(), run));
-    let workflow = Workflow {
+    Workflow {
         runs: runs.collect(),
         ..Workflow::default()
-    };
-    match decide(&workflow, Timestamp::from_millis(10_000), choice) {
+    }
+}
+
+fn notes(runs: Vec<Run>, choice: Choice) -> String {
+    let workflow = workflow(runs);
+    notes::of(&workflow, &decide(&workflow, AT, choice), AT, choice).join("; ")
+}
+
+fn verdict(runs: Vec<Run>, choice: Choice) -> String {
+    match decide(&workflow(runs), AT, choice) {
         Verdict::Continue { cut, .. } => format!("cut at {cut}"),
         Verdict::PutBack(_) => "put back".to_owned(),
         Verdict::Unchanged(outcome, _) => format!("{outcome:?}"),
@@ -108,6 +119,10 @@ fn what_the_server_or_the_workflow_has_ended_needs_a_narrower_choice() {
             terminated(11, SERVER, PARENT_CLOSE_REASON),
             [kept, kept, undone],
         ),
+        (
+            terminated(11, "temporal-scheduler-orders-nightly", ""),
+            [kept, kept, undone],
+        ),
         (terminated(9, "script", ""), [kept, kept, kept]),
         (completed(11), [kept, kept, kept]),
     ] {
@@ -115,6 +130,35 @@ fn what_the_server_or_the_workflow_has_ended_needs_a_narrower_choice() {
         let verdicts = choices.map(|choice| verdict(vec![stored(vec![close.clone()])], choice));
         assert_eq!(verdicts, expected, "{close:?}");
     }
+}
+
+#[test]
+fn a_cancellation_before_a_termination_is_undone_or_noted() {
+    let request = Attributes::WorkflowExecutionCancelRequestedEventAttributes(Default::default());
+    let request = (
+        11,
+        EventType::WorkflowExecutionCancelRequested,
+        Some(request),
+    );
+    let runs = || {
+        vec![stored(vec![
+            request.clone(),
+            terminated(12, "operator", ""),
+        ])]
+    };
+    assert_eq!(verdict(runs(), Choice::Named), "cut at 2");
+    assert_eq!(notes(runs(), Choice::Named), "");
+    assert_eq!(verdict(runs(), Choice::Mistaken), "cut at 3");
+    assert!(notes(runs(), Choice::Mistaken).contains("its cancellation was requested"));
+    let caught = vec![stored(vec![request.clone(), completed(12)])];
+    assert!(notes(caught, Choice::Named).contains("its cancellation was requested"));
+}
+
+#[test]
+fn a_deleted_run_that_is_not_the_last_is_noted() {
+    let earlier = run("a", "a", Origin::Backup, vec![completed(5)]);
+    let runs = vec![earlier, run("b", "b", Origin::Namespace, vec![])];
+    assert!(notes(runs, Choice::Mistaken).starts_with("1 of its earlier runs, such as a,"));
 }
 
 #[test]
