@@ -19,7 +19,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
     let repeated = repeated_signals(case);
     let mut events_seen = 0;
     for cluster in &case.clusters {
-        against.extend(in_several_runs(cluster, case.loss, &repeated));
+        against.extend(in_several_runs(cluster, case, &repeated));
         for (key, events) in &cluster.runs {
             events_seen += events.len();
             against.extend(
@@ -46,9 +46,10 @@ pub(super) fn judge(case: &Case) -> Judgement {
 /// forced failover the winning side delivers again, under its own version, what a losing run had: once for each version then.
 fn in_several_runs(
     cluster: &Histories,
-    loss: Loss,
+    case: &Case,
     repeated: &BTreeSet<(&str, &str)>,
 ) -> Vec<String> {
+    let loss = case.loss;
     let is_reset = |event: &HistoryEvent| {
         matches!(&event.attributes, Some(Attributes::WorkflowTaskFailedEventAttributes(a))
             if a.cause() == WorkflowTaskFailedCause::ResetWorkflow)
@@ -67,7 +68,12 @@ fn in_several_runs(
             }
         }
     }
-    runs_of.retain(|(signal, _), runs| runs.len() > 1 && !repeated.contains(signal));
+    runs_of.retain(|(signal, _), runs| {
+        let is_retry = |run: &&&str| is_reached_by_retry(case, *signal, run);
+        runs.len() > 1
+            && !repeated.contains(signal)
+            && runs.len() - runs.iter().filter(is_retry).count() > 1
+    });
     let told = runs_of.into_iter().map(|(((workflow, name), _), runs)| {
         format!(
             "{workflow} on {}: signal {name:?} is in the runs {runs:?}",
@@ -75,6 +81,24 @@ fn in_several_runs(
         )
     });
     told.collect()
+}
+
+/// Whether a client started the run between two attempts of the signal's sender. The sender's own
+/// retry is a new call, which only the current run deduplicates.
+fn is_reached_by_retry(case: &Case, (workflow, name): (&str, &str), run: &str) -> bool {
+    let calls = || {
+        case.calls
+            .iter()
+            .filter(|call| call.workflow_id == workflow)
+    };
+    let attempts =
+        || calls().filter(|call| matches!(&call.op, Op::Signal { name: sent } if sent == name));
+    let mut starts = calls().filter(|call| matches!(call.op, Op::Start) && call.run_id == run);
+    starts.next().is_some_and(|start| {
+        let began = start.at_ms.saturating_sub(start.took_ms);
+        attempts().any(|call| !call.acknowledged() && call.at_ms <= start.at_ms)
+            && attempts().any(|call| began <= call.at_ms)
+    })
 }
 
 /// Signals with an attempt of unknown outcome, where that excuses a second one.
@@ -184,5 +208,24 @@ mod tests {
         assert!(!judge(&case).passed);
         case.loss = Loss::AccountedFor;
         assert!(judge(&case).passed);
+    }
+
+    #[test]
+    fn a_signal_may_reach_the_next_use_of_its_id_only_by_its_senders_retry() {
+        let signal = || Op::Signal { name: "s1".into() };
+        for (retried_at, is_excused) in [(200, false), (400, true)] {
+            let events = history(vec![started(), signaled("s1"), completed()]);
+            let mut case = case(events.clone());
+            let mut failed = acknowledged(signal(), 100);
+            failed.error = Some("Unavailable: killed".into());
+            let mut start = acknowledged(Op::Start, 300);
+            start.run_id = "next".into();
+            for cluster in &mut case.clusters {
+                let key = (start.workflow_id.clone(), start.run_id.clone());
+                cluster.runs.insert(key, events.clone());
+            }
+            case.calls = vec![failed, start, acknowledged(signal(), retried_at)];
+            assert_eq!(judge(&case).passed, is_excused);
+        }
     }
 }
