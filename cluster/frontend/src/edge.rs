@@ -15,7 +15,7 @@ use cluster_runtime::overload::{Class, InFlight};
 use futures::future::BoxFuture;
 use namespaces::{ChangeNote, Namespace};
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
-use proto_rpcs::{LongPoll, NEXUS_SERVICE, Priority, QuotaClass, Scope, Token};
+use proto_rpcs::{LongPoll, NEXUS_SERVICE, QuotaClass, Scope, Token};
 use proto_services::Rpc;
 use tonic::{Extensions, Request, Response, Status, metadata::MetadataMap};
 use tracing::Instrument;
@@ -69,7 +69,9 @@ impl Host {
     ) -> Result<(ErasedAnswer, Extensions), Status> {
         let metered = self.metered(rpc);
         let mut unread = match &incoming.connection {
-            Some(connection) if is_large_read(rpc) => connection.turn_to_read().await,
+            Some(connection) if rpc.row().has_pages() && !rpc.is_long() => {
+                connection.turn_to_read().await
+            }
             _ => None,
         };
         let answered = self.run_erased(incoming, rpc).await?;
@@ -353,15 +355,6 @@ fn is_of_workflow(incoming: &IncomingCall, rpc: &dyn ErasedCall) -> bool {
             .rpcs
             .iter()
             .any(|row| row.name == rpc.row().name)
-}
-
-/// Whether the answer may be large, as a page of a history or a list is.
-fn is_large_read(rpc: &dyn ErasedCall) -> bool {
-    let row = rpc.row();
-    let is_page = row.long_poll == LongPoll::Read
-        || row.quota == QuotaClass::Visibility
-        || row.priority == Priority::Low;
-    is_page && !rpc.is_long()
 }
 
 fn unread_refusal() -> Status {

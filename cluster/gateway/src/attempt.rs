@@ -2,21 +2,31 @@
 
 use std::error::Error;
 
-use cluster_rpc::{Channels, INTERNAL_MESSAGE_BYTES_MAX, Traffic, channel::Address, status};
-use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
-use prometheus::IntCounter;
+use bytes::Bytes;
+use cluster_rpc::{Channels, INTERNAL_MESSAGE_BYTES_MAX, Lease, Traffic, channel::Address, status};
+use http::{HeaderMap, Request, Response, StatusCode, response::Parts};
+use http_body_util::{BodyExt, Full};
 use proto_messages::temporal::api::errordetails::v1::{
     NamespaceNotActiveFailure, NamespaceNotFoundFailure,
 };
-use tonic::{Code, Status, body::Body, transport::channel::ResponseFuture};
+use tonic::{Code, Status, body::Body};
 use tower::{Service, ServiceExt};
 
-/// The connections to one frontend.
-pub(crate) struct Upstream {
-    pub address: Address,
-    pub channels: Channels,
-    pub attempts: IntCounter,
+use crate::{budget::ResponseMemory, wire};
+
+/// A response whose size is known. Dropping it cancels the rest.
+pub(crate) struct Incoming {
+    head: Parts,
+    body: Body,
+    received: Vec<u8>,
+    trailers: Option<HeaderMap>,
+    _lease: Lease,
+}
+
+/// The bytes of a response, which count until the last of them is sent.
+struct Buffered {
+    bytes: Vec<u8>,
+    _memory: ResponseMemory,
 }
 
 /// An attempt without a response for the client. The status has the code UNAVAILABLE.
@@ -27,63 +37,116 @@ pub(crate) enum Failure {
     Unknown(Status),
 }
 
-impl Upstream {
-    pub(crate) async fn send(
-        &self,
-        request: impl FnOnce() -> Request<Body>,
-    ) -> Result<Response<Body>, Failure> {
-        self.attempts.inc();
-        let lease = self
-            .channels
-            .lease(self.address.clone(), Traffic::Forwarded)
-            .map_err(Failure::NotSent)?;
-        let response = {
-            let mut channel = lease.channel();
-            channel
-                .ready()
-                .await
-                .map_err(|error| self.transport_failure(&error))?;
-            channel.call(request())
-        };
-        self.receive(response).await
+/// Returns once the response has begun.
+pub(crate) async fn send(
+    channels: &Channels,
+    to: &Address,
+    request: impl FnOnce() -> Request<Body>,
+) -> Result<Box<Incoming>, Failure> {
+    let lease = channels
+        .lease(to.clone(), Traffic::Forwarded)
+        .map_err(Failure::NotSent)?;
+    let response = {
+        let mut channel = lease.channel();
+        channel
+            .ready()
+            .await
+            .map_err(|error| transport_failure(to, &error))?;
+        channel.call(request())
+    };
+    let response = response
+        .await
+        .map_err(|error| transport_failure(to, &error))?;
+    let (head, body) = match response.status() {
+        StatusCode::OK => response.into_parts(),
+        StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => {
+            let text = format!("the call's headers are too large for {to}");
+            Status::invalid_argument(text).into_http().into_parts()
+        }
+        other => {
+            let text = format!("a proxy at {to} returned {other}");
+            return Err(Failure::Unknown(Status::unavailable(text)));
+        }
+    };
+    let mut incoming = Box::new(Incoming {
+        head,
+        body,
+        received: Vec::new(),
+        trailers: None,
+        _lease: lease,
+    });
+    while incoming.received.len() < wire::PREFIX_BYTES && incoming.read_frame(to).await? {}
+    Ok(incoming)
+}
+
+impl Incoming {
+    /// The size of its body.
+    pub(crate) fn bytes(&self) -> usize {
+        wire::body_bytes(&self.received).unwrap_or(self.received.len())
     }
 
     /// Reads the whole response. Once the client has a part of it, the call can no longer move.
-    async fn receive(&self, response: ResponseFuture) -> Result<Response<Body>, Failure> {
-        let (head, body) = response
-            .await
-            .map_err(|error| self.transport_failure(&error))?
-            .into_parts();
-        if head.status != StatusCode::OK {
-            let text = format!("a proxy at {} returned {}", self.address, head.status);
-            return Err(Failure::Unknown(Status::unavailable(text)));
-        }
-        if let Some(status) = Status::from_header_map(&head.headers) {
+    pub(crate) async fn finish(
+        mut self: Box<Self>,
+        from: &Address,
+        memory: ResponseMemory,
+    ) -> Result<Response<Body>, Failure> {
+        if let Some(status) = Status::from_header_map(&self.head.headers) {
             check_final(status)?;
-            return Ok(Response::from_parts(head, Body::empty()));
+            return Ok(Response::from_parts(self.head, Body::empty()));
         }
-        let body = Limited::new(body, INTERNAL_MESSAGE_BYTES_MAX)
-            .collect()
-            .await
-            .map_err(|error| self.transport_failure(&*error))?;
-        let status = body.trailers().and_then(Status::from_header_map);
+        let rest = self.bytes().saturating_sub(self.received.len());
+        self.received.reserve_exact(rest);
+        while self.read_frame(from).await? {}
+        let status = self.trailers.as_ref().and_then(Status::from_header_map);
         check_final(status.unwrap_or_else(|| {
-            Status::unavailable(format!("the response of {} is incomplete", self.address))
+            Status::unavailable(format!("the response of {from} is incomplete"))
         }))?;
-        Ok(Response::from_parts(head, Body::new(body)))
+        let bytes = Bytes::from_owner(Buffered {
+            bytes: self.received,
+            _memory: memory,
+        });
+        let body = Full::new(bytes).with_trailers(std::future::ready(self.trailers.map(Ok)));
+        Ok(Response::from_parts(self.head, Body::new(body)))
     }
 
-    fn transport_failure(&self, error: &(dyn Error + 'static)) -> Failure {
-        let status = Status::unavailable(format!(
-            "the gateway's call to {} failed: {}",
-            self.address,
-            status::root_cause(error)
-        ));
-        if status::is_connect_failure(error) {
-            Failure::NotSent(status)
-        } else {
-            Failure::Unknown(status)
+    /// Returns false at the end.
+    async fn read_frame(&mut self, from: &Address) -> Result<bool, Failure> {
+        let Some(frame) = self.body.frame().await else {
+            return Ok(false);
+        };
+        // The response has begun, so no error shows that the call was not received.
+        let broken = |cause: String| Failure::Unknown(failure_status(from, &cause));
+        match frame
+            .map_err(|error| broken(status::root_cause(&error)))?
+            .into_data()
+        {
+            Ok(data) => self.received.extend_from_slice(&data),
+            Err(frame) => self.trailers = frame.into_trailers().ok(),
         }
+        if INTERNAL_MESSAGE_BYTES_MAX < self.bytes() || self.bytes() < self.received.len() {
+            return Err(broken("the response is too large".to_owned()));
+        }
+        Ok(true)
+    }
+}
+
+impl AsRef<[u8]> for Buffered {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+fn failure_status(to: &Address, cause: &str) -> Status {
+    Status::unavailable(format!("the gateway's call to {to} failed: {cause}"))
+}
+
+fn transport_failure(to: &Address, error: &(dyn Error + 'static)) -> Failure {
+    let status = failure_status(to, &status::root_cause(error));
+    if status::was_never_received(error) {
+        Failure::NotSent(status)
+    } else {
+        Failure::Unknown(status)
     }
 }
 

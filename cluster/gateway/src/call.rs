@@ -1,9 +1,9 @@
 //! A client's call, kept whole so that it can be held and sent again.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_rpc::{PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway, guard::is_guarded};
+use cluster_rpc::{Connection, PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway, guard::is_guarded};
 use cluster_runtime::Env;
 use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
@@ -12,13 +12,14 @@ use tokio::time::Instant;
 use tonic::{Code, Status, body::Body};
 
 use crate::{
+    budget::{CallMemory, Exhausted},
     methods::{Kind, Method},
+    proxy::Proxy,
     routes::{Subject, Target},
+    tenants::Tenant,
     wire,
 };
 
-/// About what a call's two streams and their tasks take.
-const OVERHEAD_BYTES: usize = 12 * 1024;
 /// `grpc-timeout` has room for eight digits.
 const TIMEOUT_MS_MAX: u128 = 99_999_999;
 
@@ -26,6 +27,10 @@ pub(crate) struct Call {
     pub subject: Subject,
     pub kind: Kind,
     pub deadline: Option<Instant>,
+    pub method: &'static Method,
+    pub connection: Option<Arc<Connection>>,
+    pub tenant: Arc<Tenant>,
+    pub memory: CallMemory,
     received: Instant,
     /// The next attempt, for a write that clusters recognize by an id.
     attempt: Option<GatewayAttempt>,
@@ -36,24 +41,34 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    pub(crate) async fn read(
-        request: Request<Body>,
-        gateway: &HeaderValue,
-        env: &Env,
-    ) -> Result<Self, Status> {
+    /// Reads the request, and admits it to the memory of its connection and its namespace.
+    pub(crate) async fn read(request: Request<Body>, proxy: &Proxy) -> Result<Self, Status> {
         let (mut head, body) = request.into_parts();
         let deadline = deadline::timeout_in(&head.headers).map(|timeout| Instant::now() + timeout);
         let method = Method::at(head.uri.path()).ok_or_else(|| not_served(head.uri.path()))?;
-        let body = read_body(body).await?;
+        gateway::mark(&proxy.name, &mut head.headers, &head.extensions);
+        let refusal = |share: Exhausted| proxy.refusal(share);
+        let mut memory = proxy.open_memory(&head)?;
+        let body = read_body(body, |bytes| memory.grow(bytes).map_err(refusal)).await?;
         // A malformed request goes to any cluster, which rejects it in the words that SDKs expect.
         let message = wire::message(&body).unwrap_or_default();
-        gateway::mark(gateway, &mut head.headers, &head.extensions);
+        let subject = method.subject(&message);
+        if let Subject::Name(text) | Subject::Id(text) = &subject {
+            // In a compressed request, this can be much longer than the body.
+            memory.grow(text.len()).map_err(refusal)?;
+        }
+        let tenant = (proxy.tenants).get(proxy.routes.borrow().namespace_id(&subject));
+        memory.admit(&tenant.memory).map_err(refusal)?;
         Ok(Self {
-            subject: method.subject(&message),
+            subject,
             kind: method.kind(&message),
             deadline,
+            method,
+            connection: head.extensions.remove(),
+            tenant,
+            memory,
             received: Instant::now(),
-            attempt: method.is_deduplicated().then(|| first_attempt(env)),
+            attempt: method.is_deduplicated().then(|| first_attempt(&proxy.env)),
             uri: head.uri,
             headers: head.headers,
             body,
@@ -72,20 +87,6 @@ impl Call {
         if let Some(attempt) = &mut self.attempt {
             attempt.is_draining = true;
         }
-    }
-
-    /// The estimated memory that it takes while it is open.
-    pub(crate) fn bytes(&self) -> usize {
-        let headers = self
-            .headers
-            .iter()
-            .map(|(name, value)| name.as_str().len() + value.len());
-        // In a compressed request, this can be much longer than the body.
-        let subject = match &self.subject {
-            Subject::Name(text) | Subject::Id(text) => text.len(),
-            Subject::Endpoints | Subject::AnyCluster => 0,
-        };
-        OVERHEAD_BYTES + headers.sum::<usize>() + subject + self.body.len()
     }
 
     /// Builds the request of one attempt. It ends at the client's deadline, or after `limit`.
@@ -143,21 +144,31 @@ fn not_served(path: &str) -> Status {
     Status::new(code, text)
 }
 
-/// Copies the bytes, because a slice would keep the connection's whole read buffer alive.
-async fn read_body(mut body: Body) -> Result<Bytes, Status> {
+/// Copies the bytes, because a slice would keep the connection's whole read buffer alive. It calls
+/// `reserve` before each allocation, so a stalled upload takes little more than it has sent.
+pub(crate) async fn read_body(
+    mut body: Body,
+    mut reserve: impl FnMut(usize) -> Result<(), Status>,
+) -> Result<Bytes, Status> {
     let mut whole = Vec::new();
     while let Some(frame) = body.frame().await {
-        whole.extend_from_slice(&frame?.into_data().unwrap_or_default());
-        let announced = whole
-            .first_chunk::<{ wire::PREFIX_BYTES }>()
-            .map_or(0, |[_, length @ ..]| u32::from_be_bytes(*length) as usize);
-        let size = announced.max(whole.len().saturating_sub(wire::PREFIX_BYTES));
+        let data = frame?.into_data().unwrap_or_default();
+        let needed = whole.len() + data.len();
+        let start = if whole.is_empty() { &data[..] } else { &whole };
+        let expected = wire::body_bytes(start).unwrap_or_default().max(needed);
+        let size = expected.saturating_sub(wire::PREFIX_BYTES);
         if PUBLIC_MESSAGE_BYTES_MAX < size {
             // SDKs compare this text, and do not retry.
             return Err(Status::resource_exhausted(format!(
                 "grpc: received message larger than max ({size} vs. {PUBLIC_MESSAGE_BYTES_MAX})"
             )));
         }
+        if whole.capacity() < needed {
+            let capacity = expected.min(needed + needed / 2);
+            reserve(capacity - whole.capacity())?;
+            whole.reserve_exact(capacity - whole.len());
+        }
+        whole.extend_from_slice(&data);
     }
-    Ok(whole.into_boxed_slice().into())
+    Ok(whole.into())
 }

@@ -11,7 +11,10 @@ const TEXT: &str = "text/plain";
 
 pub(crate) fn respond(path: &str, proxy: &Proxy, metrics: &Metrics) -> Response<Full<Bytes>> {
     match path {
-        "/metrics" => response(StatusCode::OK, Metrics::CONTENT_TYPE, metrics.text()),
+        "/metrics" => {
+            proxy.metrics.memory.set(proxy.budget.used() as i64);
+            response(StatusCode::OK, Metrics::CONTENT_TYPE, metrics.text())
+        }
         "/health/live" => response(StatusCode::OK, TEXT, "live\n".to_owned()),
         "/health/ready" => readiness(proxy),
         _ => response(
@@ -30,12 +33,9 @@ fn readiness(proxy: &Proxy) -> Response<Full<Bytes>> {
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "no cluster responds")
     };
-    let frontends = Vec::from_iter(routes.frontends.iter().map(ToString::to_string));
-    response(
-        status,
-        TEXT,
-        format!("{verdict}\n{}\n", frontends.join("\n")),
-    )
+    let frontends = routes.frontends().iter().map(ToString::to_string);
+    let lines = Vec::from_iter(frontends.chain(routes.name_conflicts().iter().cloned()));
+    response(status, TEXT, format!("{verdict}\n{}\n", lines.join("\n")))
 }
 
 fn response(status: StatusCode, media_type: &'static str, text: String) -> Response<Full<Bytes>> {

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use cluster_rpc::guard::is_guarded;
+use cluster_rpc::gateway;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 use proto_rpcs::{LongPoll, Repeat, Rpc, Scope};
 
@@ -12,7 +12,7 @@ use crate::{routes::Subject, wire};
 
 /// Every kind of task token has its namespace's id in this field.
 const TOKEN_NAMESPACE_ID: u32 = 1;
-const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
+pub(crate) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
 static METHODS: LazyLock<BTreeMap<String, Method>> = LazyLock::new(all);
 
@@ -46,6 +46,10 @@ pub(crate) enum Kind {
 /// An RPC that the gateway serves.
 pub(crate) struct Method {
     kind: Kind,
+    /// Whether its response may be dropped and requested again.
+    pub is_read: bool,
+    /// Whether its response can be a page of a history or a list.
+    pub has_pages: bool,
     /// A request that is missing one of these is [`Kind::WithCallId`].
     ids: Vec<FieldPath>,
     namespace: Option<FieldPath>,
@@ -93,6 +97,8 @@ impl Method {
         let has_route = row.scope == Scope::Namespace && row.name != "RegisterNamespace";
         Self {
             kind,
+            is_read: row.repeat == Repeat::Always && kind != Kind::TaskPoll,
+            has_pages: row.has_pages(),
             ids: ids.collect(),
             namespace: has_route
                 .then(|| field_path(request, "namespace"))
@@ -138,6 +144,8 @@ fn all() -> BTreeMap<String, Method> {
         DescriptorPool::decode(proto_failover::DESCRIPTORS).expect("the build has generated them");
     let health = Method {
         kind: Kind::Repeatable,
+        is_read: true,
+        has_pages: false,
         ids: Vec::new(),
         namespace: None,
         task_token: None,
@@ -151,9 +159,7 @@ fn all() -> BTreeMap<String, Method> {
             .expect("the build has generated it");
         for method in described.methods() {
             let path = format!("/{}/{}", service.name, method.name());
-            // A cluster serves guarded calls to any program on its own machine. A gateway there
-            // must not extend that to its clients.
-            if !is_guarded(&path)
+            if gateway::serves(&path)
                 && let Some(row) = service.rpcs.iter().find(|row| row.name == method.name())
             {
                 methods.insert(path, Method::new(row, &method.input()));

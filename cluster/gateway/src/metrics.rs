@@ -9,6 +9,9 @@ pub(crate) struct GatewayMetrics {
     pub repeated: IntCounter,
     pub open: IntGauge,
     pub held: IntGauge,
+    pub memory: IntGauge,
+    pub memory_max: IntGauge,
+    pub name_conflicts: IntGauge,
     pub no_cluster: IntCounter,
     pub unknown_outcome: IntCounter,
     pub memory_limit: IntCounter,
@@ -46,6 +49,18 @@ impl GatewayMetrics {
             held: metrics.gauge(
                 "meridian_gateway_held_calls",
                 "Calls that wait in a gateway for a cluster.",
+            ),
+            memory: metrics.gauge(
+                "meridian_gateway_memory_bytes",
+                "Memory of a gateway's connections, requests and responses.",
+            ),
+            memory_max: metrics.gauge(
+                "meridian_gateway_memory_limit_bytes",
+                "A gateway's --max-call-memory-mib, in bytes.",
+            ),
+            name_conflicts: metrics.gauge(
+                "meridian_gateway_name_conflicts",
+                "Names that a gateway's clusters use for different namespaces.",
             ),
             no_cluster: failed.with_label_values(&["no_cluster"]),
             unknown_outcome: failed.with_label_values(&["unknown_outcome"]),

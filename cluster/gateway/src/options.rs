@@ -4,14 +4,15 @@ use std::{net::SocketAddr, time::Duration};
 
 use certs::ServerTls;
 use cluster_rpc::{ClusterToken, Security};
+use tokio::sync::watch;
 
 /// What a gateway serves, and which clusters it calls.
 #[derive(Clone)]
 pub struct Options {
     /// Its name in the clusters' status. It must differ from that of every other gateway.
     pub name: String,
-    /// The `host:port` of each frontend. Where several can serve a call, the first is chosen.
-    pub clusters: Vec<String>,
+    /// The `host:port` of each frontend. Where several clusters can serve a call, the first is chosen.
+    pub clusters: watch::Receiver<Vec<String>>,
     /// Secures the connections to the clusters.
     pub security: Security,
     /// For reading the routes. It is never added to a client's call.
@@ -22,11 +23,13 @@ pub struct Options {
     pub http: Option<Port>,
     /// The HTTP headers that are forwarded beside the usual ones.
     pub http_headers: Vec<String>,
+    /// The patterns of the Host headers that the HTTP API accepts.
+    pub http_hosts: Vec<String>,
     /// The port of the metrics and the health routes.
     pub metrics: Option<SocketAddr>,
     /// How long a call may wait for a cluster. An earlier deadline of the call applies first.
     pub hold_max: Duration,
-    /// The memory of all open calls. Further calls are rejected.
+    /// The memory of all connections, requests and responses.
     pub call_bytes_max: usize,
 }
 
@@ -44,12 +47,13 @@ impl Options {
     pub fn new(name: String, listen: SocketAddr, clusters: Vec<String>) -> Self {
         Self {
             name,
-            clusters,
+            clusters: watch::channel(clusters).1,
             security: Security::Plain,
             token: ClusterToken::default(),
             grpc: Port::plain(listen),
             http: None,
             http_headers: Vec::new(),
+            http_hosts: Vec::new(),
             metrics: None,
             hold_max: proto_ids::timeouts::GATEWAY_HOLD,
             call_bytes_max: 512 << 20,

@@ -2,33 +2,36 @@
 //!
 //! A write that a cluster could apply twice reaches a cluster at most once.
 
-use std::{future::pending, time::Duration};
+mod exchange;
 
-use bytes::Bytes;
-use cluster_rpc::status;
+use std::{
+    future::pending,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use cluster_rpc::Channels;
 use cluster_runtime::{CancellationToken, Env, retry::Policy};
-use http::{HeaderMap, HeaderValue, Request, Response, header::CONTENT_TYPE};
-use http_body_util::{BodyExt, Full};
-use prost::Message;
+use http::{HeaderValue, Request, Response};
 use proto_messages::temporal::api::{
-    enums::v1::{
-        ResourceExhaustedCause, ResourceExhaustedScope, UpdateWorkflowExecutionLifecycleStage,
-    },
+    enums::v1::UpdateWorkflowExecutionLifecycleStage,
     workflowservice::v1::UpdateWorkflowExecutionResponse,
 };
 use tokio::{
-    sync::{Semaphore, SemaphorePermit, watch},
+    sync::watch,
     time::{Instant, sleep, sleep_until, timeout},
 };
 use tonic::{Status, body::Body};
 
 use crate::{
-    attempt::{Failure, Upstream, rejects_namespace},
+    attempt::{Failure, rejects_namespace},
+    budget::Budget,
     call::Call,
     methods::Kind,
     metrics::{Counted, GatewayMetrics},
     routes::{Routes, Target},
-    wire,
+    tenants::Tenants,
+    wire::response,
 };
 
 /// Between attempts at the same target. A new route ends the wait.
@@ -45,14 +48,18 @@ const REJECTION_DELAY: Duration = Duration::from_secs(1);
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
 /// The deadline of a history poll in a gateway that stops. The cluster responds shortly before it.
 const DRAIN_POLL: Duration = Duration::from_millis(1_500);
+/// A client that has not answered pings for this long is paused or gone. The clusters cannot see that,
+/// so its polls would take tasks.
+const POLLER_SILENCE: Duration = Duration::from_secs(9);
 
 pub(crate) struct Proxy {
     pub name: HeaderValue,
-    /// In the order of [`Routes::frontends`].
-    pub upstreams: Vec<Upstream>,
+    pub channels: Channels,
     pub routes: watch::Sender<Routes>,
-    /// One permit for each byte.
-    pub memory: Semaphore,
+    /// Counts the attempts, to spread them over a cluster's frontends.
+    pub turn: AtomicUsize,
+    pub budget: Budget,
+    pub tenants: Tenants,
     pub env: Env,
     pub hold_max: Duration,
     pub stopping: CancellationToken,
@@ -72,8 +79,7 @@ impl Proxy {
     ) -> Result<Response<Body>, Status> {
         // The request, its reading and the recovery are boxed. A long poll would otherwise keep room
         // for them while it waits.
-        let mut call = Box::pin(Call::read(*{ request }, &self.name, &self.env)).await?;
-        let _memory = self.reserve(&call)?;
+        let mut call = Box::pin(Call::read(*{ request }, self)).await?;
         let _open = Counted::new(&self.metrics.open);
         let target = {
             let routes = self.routes.borrow();
@@ -85,7 +91,13 @@ impl Proxy {
         };
         let failed = match target {
             Some(target) => match self.attempt(&call, target).await {
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    // A standby serves many reads by itself, so only a write shows a recovery.
+                    if call.method.is_deduplicated() {
+                        call.tenant.probes.record_success();
+                    }
+                    return Ok(response);
+                }
                 Err(failed) => Some(failed),
             },
             None => None,
@@ -94,6 +106,7 @@ impl Proxy {
             // The configuration is probably wrong, and holding the call would only hide that.
             return Err(self.no_cluster(None));
         }
+        self.hold(&mut call, failed.as_ref())?;
         if call.kind.may_end_empty() {
             Box::pin(self.hold_poll(&call, failed)).await;
             return Ok(response(&()));
@@ -101,33 +114,34 @@ impl Proxy {
         Box::pin(self.recover(&mut call, failed)).await
     }
 
-    fn reserve(&self, call: &Call) -> Result<SemaphorePermit<'_>, Status> {
-        let bytes = u32::try_from(call.bytes()).unwrap_or(u32::MAX);
-        self.memory.try_acquire_many(bytes).map_err(|_| {
-            self.metrics.memory_limit.inc();
-            status::resource_exhausted(
-                ResourceExhaustedCause::ConcurrentLimit,
-                ResourceExhaustedScope::System,
-                "the gateway's open calls have reached --max-call-memory-mib",
-            )
-        })
+    fn hold(&self, call: &mut Call, failed: Option<&Failed>) -> Result<(), Status> {
+        let is_unknown = failed.is_some_and(|it| matches!(it.failure, Failure::Unknown(_)));
+        // An SDK would repeat a refused write as a new call, which could take effect twice.
+        if is_unknown && !call.method.is_read && !call.kind.may_end_empty() {
+            call.memory.hold(&call.tenant.memory);
+            return Ok(());
+        }
+        let held = call.memory.try_hold(&call.tenant.memory);
+        held.map_err(|share| self.refusal(share))
     }
 
     async fn send(&self, call: &Call, target: Target) -> Result<Response<Body>, Failed> {
-        let upstream = &self.upstreams[target.frontend];
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let frontend = self.routes.borrow().spread(&target, turn);
         let is_last_poll = call.kind == Kind::HistoryPoll && self.stopping.is_cancelled();
         let ends_in_drain = call.kind.is_long() && !is_last_poll;
         let abandoned = |reason| {
             Err(Failure::Unknown(Status::unavailable(format!(
                 "the gateway abandoned its call to {}: {reason}",
-                upstream.address
+                frontend.address
             ))))
         };
         let result = tokio::select! {
             biased;
-            result = upstream.send(|| call.request(&target, is_last_poll.then_some(DRAIN_POLL))) => result,
-            () = self.until_misplaced(call, &target) => abandoned("the cluster is down or no longer active"),
+            result = self.exchange(call, &frontend, is_last_poll.then_some(DRAIN_POLL)) => result,
+            () = self.until_misplaced(call, &frontend) => abandoned("the cluster is down or no longer active"),
             () = self.until_drained(), if ends_in_drain => abandoned("the gateway is stopping"),
+            () = until_poller_is_silent(call) => Ok(response(&())),
         };
         result.map_err(|failure| Failed { target, failure })
     }
@@ -139,8 +153,7 @@ impl Proxy {
         if !target.is_standby() || !rejects_namespace(&response) {
             return Ok(response);
         }
-        let changed = self
-            .until(|routes| (routes.target(&call.subject).as_ref() != Some(&target)).then_some(()));
+        let changed = self.until_rerouted(call, &target);
         if timeout(REJECTION_DELAY, changed).await.is_err() {
             return Ok(response);
         }
@@ -181,6 +194,7 @@ impl Proxy {
     ) -> Result<Response<Body>, Status> {
         let end = self.end_of_hold(call);
         let mut backoff = BACKOFF.pauses();
+        let mut has_repeated = false;
         loop {
             if let Some(Failure::Unknown(status)) = failed.as_ref().map(|failed| &failed.failure) {
                 if call.kind == Kind::AtMostOnce {
@@ -200,8 +214,18 @@ impl Proxy {
             let next = async {
                 let _held = Counted::new(&self.metrics.held);
                 if let Some(failed) = &failed {
-                    self.back_off(call, &failed.target, backoff.next_pause())
-                        .await;
+                    let pause = backoff.next_pause();
+                    // One repeat gets a call past a frontend that has died. A wait for events is
+                    // small, and would not report its success.
+                    let is_free = !has_repeated || call.kind == Kind::HistoryPoll;
+                    let wait = async {
+                        if is_free {
+                            sleep(pause).await;
+                        } else {
+                            call.tenant.probes.wait(pause).await;
+                        }
+                    };
+                    self.back_off(call, &failed.target, wait).await;
                 }
                 let failed = failed.as_ref().map(|failed| &failed.target);
                 self.until(|routes| routes.next_target(&call.subject, failed))
@@ -217,9 +241,13 @@ impl Proxy {
             };
             if failed.is_some() {
                 self.metrics.repeated.inc();
+                has_repeated = true;
             }
             match self.attempt(call, target).await {
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    call.tenant.probes.record_success();
+                    return Ok(response);
+                }
                 Err(again) => failed = Some(again),
             }
         }
@@ -230,7 +258,8 @@ impl Proxy {
         let _held = Counted::new(&self.metrics.held);
         let routed = async {
             if let Some(failed) = &failed {
-                self.back_off(call, &failed.target, POLL_BACKOFF).await;
+                self.back_off(call, &failed.target, sleep(POLL_BACKOFF))
+                    .await;
             }
             self.until(|routes| routes.target(&call.subject)).await
         };
@@ -242,14 +271,18 @@ impl Proxy {
         }
     }
 
-    async fn back_off(&self, call: &Call, failed: &Target, pause: Duration) {
-        let other = self.until(|routes| {
-            routes
-                .target(&call.subject)
-                .filter(|target| target != failed)
-        });
-        // Without a new route, the same target is tried again.
-        let _ = timeout(pause, other).await;
+    /// Waits for `wait`, or until the route has changed.
+    async fn back_off(&self, call: &Call, failed: &Target, wait: impl Future<Output = ()>) {
+        tokio::select! {
+            biased;
+            () = self.until_rerouted(call, failed) => {}
+            () = wait => {}
+        }
+    }
+
+    async fn until_rerouted(&self, call: &Call, target: &Target) {
+        let has_changed = |routes: &Routes| routes.target(&call.subject).as_ref() != Some(target);
+        self.until(|routes| has_changed(routes).then_some(())).await;
     }
 
     /// Returns when an attempt should be abandoned. Its cluster may be frozen, or may wait for a
@@ -260,7 +293,7 @@ impl Proxy {
             Kind::AtMostOnce => false,
             // Cancelling a poll of the active cluster could lose a task.
             Kind::TaskPoll if routes.is_active(&call.subject, target) => false,
-            _ => !routes.is_up(target) || routes.has_moved(&call.subject, target),
+            _ => routes.is_down(target) || routes.has_moved(&call.subject, target),
         };
         loop {
             self.until(|routes| is_misplaced(routes).then_some(()))
@@ -277,7 +310,7 @@ impl Proxy {
         sleep(DRAIN_GRACE).await;
     }
 
-    async fn until<T>(&self, find: impl Fn(&Routes) -> Option<T>) -> T {
+    pub(crate) async fn until<T>(&self, find: impl Fn(&Routes) -> Option<T>) -> T {
         let mut routes = self.routes.subscribe();
         loop {
             if let Some(found) = find(&routes.borrow_and_update()) {
@@ -307,14 +340,11 @@ impl Proxy {
     }
 }
 
-fn response(message: &impl Message) -> Response<Body> {
-    let mut trailers = HeaderMap::new();
-    trailers.insert("grpc-status", HeaderValue::from_static("0"));
-    let body = Full::new(Bytes::from(wire::body(message)))
-        .with_trailers(std::future::ready(Some(Ok(trailers))));
-    let mut response = Response::new(Body::new(body));
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    response
+async fn until_poller_is_silent(call: &Call) {
+    match &call.connection {
+        Some(connection) if call.kind == Kind::TaskPoll => {
+            connection.until_silent_for(POLLER_SILENCE).await;
+        }
+        _ => pending().await,
+    }
 }

@@ -3,13 +3,18 @@
 //! A report stays when its frontend stops responding. So a former active cluster that returns with an
 //! old failover version does not take the route back, even if the new one is down.
 
-use std::{cmp::Reverse, fmt, sync::Arc};
-
-use proto_failover::meridian::gateway::v1::{ClusterRoutes, NamespaceRoute};
-use proto_ids::maps::HashMap;
-
+mod frontends;
+mod names;
 #[cfg(test)]
 mod tests;
+
+use std::{cmp::Reverse, fmt, sync::Arc};
+
+use cluster_rpc::channel::Address;
+use proto_failover::meridian::gateway::v1::NamespaceRoute;
+
+pub(crate) use self::frontends::{Contact, Frontend, Report};
+use self::names::Names;
 
 /// The namespace that a call is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,38 +28,20 @@ pub(crate) enum Subject {
 }
 
 /// What the gateway knows of the clusters. Its `Display` describes each frontend.
+#[derive(Default)]
 pub(crate) struct Routes {
     /// In the order of the configuration.
-    pub frontends: Vec<Frontend>,
-}
-
-/// One of the configured addresses.
-pub(crate) struct Frontend {
-    pub address: String,
-    pub contact: Contact,
-    pub report: Option<Report>,
-}
-
-/// The result of the last request for a frontend's routes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Contact {
-    Pending,
-    Up,
-    Down { cause: String },
-}
-
-/// A cluster's routes, indexed.
-pub(crate) struct Report {
-    cluster: String,
-    by_name: HashMap<String, Arc<NamespaceRoute>>,
-    by_id: HashMap<String, Arc<NamespaceRoute>>,
+    frontends: Vec<Frontend>,
+    names: Names,
 }
 
 /// Where an attempt is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// An index into [`Routes::frontends`].
-    pub frontend: usize,
+    pub address: Address,
+    /// The configured `host:port` that leads to it.
+    pub listed: Arc<str>,
+    cluster: Arc<str>,
     /// Whether the frontend belongs to the active cluster. Otherwise it has to forward the call.
     pub is_active: bool,
     /// The version for which the frontend was chosen. `None` if the call has no known namespace.
@@ -62,18 +49,11 @@ pub(crate) struct Target {
 }
 
 impl Routes {
-    pub(crate) fn new(addresses: &[String]) -> Self {
-        let frontends = addresses.iter().map(|address| Frontend {
-            address: address.clone(),
-            contact: Contact::Pending,
-            report: None,
-        });
-        Self {
-            frontends: frontends.collect(),
-        }
+    pub(crate) fn frontends(&self) -> &[Frontend] {
+        &self.frontends
     }
 
-    /// Returns `None` if the call has to wait.
+    /// Returns the first frontend that can serve the call, or `None` if the call has to wait.
     pub(crate) fn target(&self, subject: &Subject) -> Option<Target> {
         if *subject == Subject::Endpoints {
             return self.for_endpoints(None);
@@ -81,31 +61,47 @@ impl Routes {
         let Some(route) = self.route(subject) else {
             // A cluster that has never responded may have the namespace. Another one would return
             // NOT_FOUND, which stops a worker for good.
-            let knows_all = self.frontends.iter().all(|one| one.report.is_some());
-            let (frontend, _) = self.responding().next()?;
-            return (knows_all || *subject == Subject::AnyCluster).then_some(Target {
-                frontend,
-                is_active: false,
-                failover_version: None,
-            });
+            let knows_all = (self.frontends.chunk_by(|a, b| a.listed == b.listed))
+                .all(|same| same.iter().any(|one| one.report.is_some()));
+            let (frontend, report) = self.responding().next()?;
+            let is_safe = knows_all || *subject == Subject::AnyCluster;
+            return is_safe.then(|| Target::new(frontend, report));
         };
         let replicas = self.responding().filter(|(_, report)| {
             // A cluster that has missed the failover would serve the call itself, and not forward it.
             report.by_id.get(&route.id).is_some_and(|own| {
-                [&report.cluster, &own.active_cluster].contains(&&route.active_cluster)
+                [&*report.cluster, &own.active_cluster].contains(&&*route.active_cluster)
             })
         });
-        let targets = replicas.map(|(frontend, report)| Target {
-            frontend,
-            is_active: report.cluster == route.active_cluster,
+        let is_active = |report: &Report| *report.cluster == *route.active_cluster;
+        let (frontend, report) = replicas.min_by_key(|(_, report)| !is_active(report))?;
+        let best = Target {
+            is_active: is_active(report),
             failover_version: Some(route.failover_version),
-        });
-        let best = targets.min_by_key(|target| !target.is_active)?;
+            ..Target::new(frontend, report)
+        };
         // The active cluster can return with an empty database. It would reject forwarded calls.
-        let responds = self
-            .responding()
-            .any(|(_, report)| report.cluster == route.active_cluster);
+        let responds = self.responding().any(|(_, report)| is_active(report));
         (best.is_active || !responds).then_some(best)
+    }
+
+    /// Takes turns among the frontends that report the same as the target's. Two pairs can have the
+    /// same cluster names, and a frontend can be late, so an equal name is not enough.
+    pub(crate) fn spread(&self, target: &Target, turn: usize) -> Target {
+        let digest = self.report_of(target).map(|report| report.digest);
+        let equal = || {
+            self.responding()
+                .filter(|(_, it)| Some(it.digest) == digest)
+        };
+        let chosen = equal().nth(turn % equal().count().max(1));
+        chosen.map_or_else(
+            || target.clone(),
+            |(frontend, _)| Target {
+                address: frontend.address.clone(),
+                listed: frontend.listed.clone(),
+                ..target.clone()
+            },
+        )
     }
 
     /// Like [`Self::target`], for a call whose last attempt has failed at `failed`.
@@ -119,16 +115,11 @@ impl Routes {
     /// Prefers the first cluster, unless it may be cut off from its peer: it has missed a failover,
     /// or has just failed the call.
     fn for_endpoints(&self, failed: Option<&Target>) -> Option<Target> {
-        let failed = failed.and_then(|failed| self.frontends[failed.frontend].report.as_ref());
-        let (frontend, _) = self.responding().min_by_key(|(_, report)| {
+        let (frontend, report) = self.responding().min_by_key(|(_, report)| {
             let has_failed = failed.is_some_and(|failed| failed.cluster == report.cluster);
             (self.has_missed_failover(report), has_failed)
         })?;
-        Some(Target {
-            frontend,
-            is_active: false,
-            failover_version: None,
-        })
+        Some(Target::new(frontend, report))
     }
 
     fn has_missed_failover(&self, report: &Report) -> bool {
@@ -142,9 +133,11 @@ impl Routes {
     /// Whether the namespace has failed over since `target` was chosen.
     pub(crate) fn has_moved(&self, subject: &Subject, target: &Target) -> bool {
         if *subject == Subject::Endpoints {
-            let report = self.frontends[target.frontend].report.as_ref();
+            let report = self.report_of(target);
             return report.is_some_and(|report| self.has_missed_failover(report))
-                && self.for_endpoints(None).as_ref() != Some(target);
+                && self
+                    .for_endpoints(None)
+                    .is_none_or(|it| it.cluster != target.cluster);
         }
         let versions = self.route(subject).zip(target.failover_version);
         versions.is_some_and(|(route, version)| route.failover_version != version)
@@ -152,14 +145,21 @@ impl Routes {
 
     /// Whether the target belongs to the cluster that is active now.
     pub(crate) fn is_active(&self, subject: &Subject, target: &Target) -> bool {
-        let both = self
-            .route(subject)
-            .zip(self.frontends[target.frontend].report.as_ref());
-        both.is_some_and(|(route, report)| route.active_cluster == report.cluster)
+        let route = self.route(subject);
+        route.is_some_and(|route| *route.active_cluster == *target.cluster)
     }
 
-    pub(crate) fn is_up(&self, target: &Target) -> bool {
-        self.frontends[target.frontend].contact == Contact::Up
+    /// A frontend that has left the list may still finish its calls.
+    pub(crate) fn is_down(&self, target: &Target) -> bool {
+        let frontend = self
+            .frontends
+            .iter()
+            .find(|it| it.address == target.address);
+        frontend.is_some_and(|it| matches!(it.contact, Contact::Down { .. }))
+    }
+
+    pub(crate) fn namespace_id(&self, subject: &Subject) -> Option<&str> {
+        self.route(subject).map(|route| route.id.as_str())
     }
 
     /// Whether every cluster that can get the call recognizes its repeat by the call's id.
@@ -188,34 +188,47 @@ impl Routes {
         self.responding().next().is_some()
     }
 
-    /// The highest failover version wins, and among equal ones the first frontend's.
+    /// The highest failover version wins, and among equal ones the first frontend's. Versions can be
+    /// compared only within one namespace id.
     fn route(&self, subject: &Subject) -> Option<&NamespaceRoute> {
-        let reported = self
-            .frontends
-            .iter()
-            .filter_map(|one| one.report.as_ref()?.route(subject));
-        reported.min_by_key(|route| {
-            // A silent cluster can still list a namespace that was deleted and registered again. Local
-            // namespaces of one name have different data, so their calls must never change clusters.
-            let exists = route.is_global
-                && self
-                    .responding()
-                    .any(|(_, report)| report.by_id.contains_key(&route.id));
-            Reverse((exists, route.failover_version))
-        })
+        let id = match subject {
+            Subject::Name(name) => self.names.id_of(name)?,
+            Subject::Id(id) => id,
+            Subject::Endpoints | Subject::AnyCluster => return None,
+        };
+        let reports = self.frontends.iter().filter_map(|one| one.report.as_ref());
+        let routes = reports.filter_map(|report| report.by_id.get(id));
+        routes.min_by_key(|route| Reverse(route.failover_version))
     }
 
-    fn responding(&self) -> impl Iterator<Item = (usize, &Report)> {
+    fn report_of(&self, target: &Target) -> Option<&Report> {
+        let frontend = self
+            .frontends
+            .iter()
+            .find(|it| it.address == target.address);
+        frontend?.report.as_deref()
+    }
+
+    fn responding(&self) -> impl Iterator<Item = (&Frontend, &Report)> {
         let up = self
             .frontends
             .iter()
-            .enumerate()
-            .filter(|(_, one)| one.contact == Contact::Up);
-        up.filter_map(|(index, one)| Some((index, one.report.as_ref()?)))
+            .filter(|one| one.contact == Contact::Up);
+        up.filter_map(|one| Some((one, one.report.as_deref()?)))
     }
 }
 
 impl Target {
+    fn new(frontend: &Frontend, report: &Report) -> Self {
+        Self {
+            address: frontend.address.clone(),
+            listed: frontend.listed.clone(),
+            cluster: report.cluster.clone(),
+            is_active: false,
+            failover_version: None,
+        }
+    }
+
     /// Whether it is a standby that has to forward the call.
     pub(crate) fn is_standby(&self) -> bool {
         !self.is_active && self.failover_version.is_some()
@@ -225,43 +238,5 @@ impl Target {
 impl fmt::Display for Routes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&Vec::from_iter(self.frontends.iter().map(Frontend::to_string)).join("; "))
-    }
-}
-
-impl fmt::Display for Frontend {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(report) = &self.report {
-            write!(f, "{} at ", report.cluster)?;
-        }
-        match &self.contact {
-            Contact::Pending => write!(f, "{}: connecting", self.address),
-            Contact::Up => write!(f, "{}: up", self.address),
-            Contact::Down { cause, .. } => write!(f, "{}: {cause}", self.address),
-        }
-    }
-}
-
-impl Report {
-    fn route(&self, subject: &Subject) -> Option<&NamespaceRoute> {
-        let route = match subject {
-            Subject::Name(name) => self.by_name.get(name),
-            Subject::Id(id) => self.by_id.get(id),
-            Subject::Endpoints | Subject::AnyCluster => None,
-        };
-        route.map(Arc::as_ref)
-    }
-}
-
-impl From<ClusterRoutes> for Report {
-    fn from(routes: ClusterRoutes) -> Self {
-        let all = Vec::from_iter(routes.namespaces.into_iter().map(Arc::new));
-        Self {
-            cluster: routes.cluster,
-            by_name: all
-                .iter()
-                .map(|one| (one.name.clone(), one.clone()))
-                .collect(),
-            by_id: all.into_iter().map(|one| (one.id.clone(), one)).collect(),
-        }
     }
 }

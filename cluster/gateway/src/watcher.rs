@@ -1,19 +1,18 @@
 //! Keeps one frontend's entry in the routes current, with a long poll.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use cluster_rpc::{ClusterToken, INTERNAL_MESSAGE_BYTES_MAX, status};
-use prometheus::IntGauge;
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, channel::Address, status};
 use proto_failover::meridian::gateway::v1::{GetRoutesRequest, GetRoutesResponse};
 use proto_failover_service::meridian::gateway::v1::routing_service_client::RoutingServiceClient;
 use proto_messages::temporal::api::errordetails::v1::PermissionDeniedFailure;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep_until, timeout},
-};
-use tonic::{Code, Request, Status, transport::Channel};
+use tokio::time::{Instant, sleep_until, timeout};
+use tonic::{Code, Request, Status};
 
-use crate::routes::{Contact, Report, Routes};
+use crate::{
+    discovery::Discovery,
+    routes::{Contact, Report},
+};
 
 /// A frontend responds after five seconds. Pings detect a silent connection sooner than this.
 const POLL_TIMEOUT: Duration = Duration::from_secs(8);
@@ -23,12 +22,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone)]
 pub(crate) struct Watcher {
-    pub gateway: String,
-    pub frontend: usize,
-    pub channel: Channel,
-    pub token: ClusterToken,
-    pub routes: watch::Sender<Routes>,
-    pub is_up: IntGauge,
+    pub discovery: Arc<Discovery>,
+    pub address: Address,
 }
 
 impl Watcher {
@@ -39,7 +34,8 @@ impl Watcher {
             match self.poll(known_digest).await {
                 Ok(response) => {
                     known_digest = Some(response.digest);
-                    self.publish(Contact::Up, response.routes.map(Report::from));
+                    let report = response.routes.map(|it| Report::new(response.digest, it));
+                    self.publish(Contact::Up, report);
                     sleep_until(began + POLL_INTERVAL).await;
                 }
                 // A frontend renews each connection after some minutes, which can fail one new call.
@@ -63,11 +59,13 @@ impl Watcher {
 
     async fn poll(&self, known_digest: Option<u64>) -> Result<GetRoutesResponse, Status> {
         let message = GetRoutesRequest {
-            gateway: self.gateway.clone(),
+            gateway: self.discovery.gateway.clone(),
             known_digest,
         };
-        let request = Request::from_parts(self.token.headers()?, Default::default(), message);
-        let mut client = RoutingServiceClient::new(self.channel.clone())
+        let request =
+            Request::from_parts(self.discovery.token.headers()?, Default::default(), message);
+        let channel = self.discovery.proxy.channels.get(self.address.clone())?;
+        let mut client = RoutingServiceClient::new(channel)
             .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
         let response = timeout(POLL_TIMEOUT, client.get_routes(request)).await;
         Ok(response
@@ -76,14 +74,16 @@ impl Watcher {
     }
 
     fn publish(&self, contact: Contact, report: Option<Report>) {
-        self.is_up.set((contact == Contact::Up).into());
-        self.routes.send_if_modified(|routes| {
-            let frontend = &mut routes.frontends[self.frontend];
-            let address = &frontend.address;
+        self.discovery.change_routes(|routes| {
+            let mut frontends = routes.frontends().iter();
+            let Some(frontend) = frontends.find(|it| it.address == self.address) else {
+                return false;
+            };
+            let address = tracing::field::display(&self.address);
             let has_changed = match (&frontend.contact, &contact) {
-                (Contact::Up, Contact::Up) => false,
+                (Contact::Up, Contact::Up) => report.is_some(),
                 // A notification wakes every open call, so a new cause alone sends none.
-                (Contact::Down { .. }, Contact::Down { .. }) => false,
+                (Contact::Down { .. }, Contact::Down { .. }) | (Contact::Replaced, _) => false,
                 (_, Contact::Down { cause, .. }) => {
                     tracing::warn!(address, cause, "the gateway cannot use a cluster; retrying");
                     true
@@ -93,12 +93,8 @@ impl Watcher {
                     true
                 }
             };
-            frontend.contact = contact;
-            let Some(report) = report else {
-                return has_changed;
-            };
-            frontend.report = Some(report);
-            true
+            routes.record(&self.address, contact, report);
+            has_changed
         });
     }
 }

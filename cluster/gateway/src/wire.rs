@@ -1,13 +1,30 @@
-//! Finds single fields in an encoded request. It skips all others, so it never decodes a payload.
+//! gRPC's encoding: single fields of a request, and the gateway's own responses.
+//!
+//! It skips all other fields, so it never decodes a payload.
 
-use std::{borrow::Cow, io::Read};
+use std::{borrow::Cow, future::ready, io::Read};
 
+use bytes::Bytes;
 use cluster_rpc::PUBLIC_MESSAGE_BYTES_MAX;
 use flate2::bufread::GzDecoder;
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use futures::{Stream, StreamExt, stream};
+use http::{HeaderMap, HeaderValue, Response, header::CONTENT_TYPE};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use prost::{
+    Message,
+    encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field},
+};
+use tonic::{Status, body::Body};
 
 /// gRPC puts a compression flag and the length before each message.
 pub(crate) const PREFIX_BYTES: usize = 5;
+
+/// Returns the length that the beginning of a body announces for the whole.
+pub(crate) fn body_bytes(start: &[u8]) -> Option<usize> {
+    let [_, length @ ..] = start.first_chunk::<PREFIX_BYTES>()?;
+    Some(PREFIX_BYTES + u32::from_be_bytes(*length) as usize)
+}
 
 /// Returns the message in a request's body, or `None` if the body is malformed.
 pub(crate) fn message(body: &[u8]) -> Option<Cow<'_, [u8]>> {
@@ -22,10 +39,28 @@ pub(crate) fn message(body: &[u8]) -> Option<Cow<'_, [u8]>> {
     Some(plain.into())
 }
 
-/// Encodes a message as a gRPC body.
-pub(crate) fn body(message: &impl prost::Message) -> Vec<u8> {
-    let encoded = message.encode_to_vec();
-    [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat()
+/// Returns a successful response.
+pub(crate) fn response<M: Message + Clone + 'static>(message: &M) -> Response<Body> {
+    stream(stream::iter([message.clone()]))
+}
+
+/// Returns a response with these messages, which then succeeds.
+pub(crate) fn stream(
+    messages: impl Stream<Item = impl Message> + Send + 'static,
+) -> Response<Body> {
+    let frames = messages.map(|message| {
+        let encoded = message.encode_to_vec();
+        let body = [&[0][..], &(encoded.len() as u32).to_be_bytes(), &encoded].concat();
+        Ok::<_, Status>(Frame::data(Bytes::from(body)))
+    });
+    let mut trailers = HeaderMap::new();
+    trailers.insert("grpc-status", HeaderValue::from_static("0"));
+    let body = StreamBody::new(frames).with_trailers(ready(Some(Ok(trailers))));
+    let mut response = Response::new(Body::new(body));
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
 }
 
 /// Returns the bytes of the field at this path of field numbers, unless it is absent or empty.

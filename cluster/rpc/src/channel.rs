@@ -31,6 +31,10 @@ pub const INTERNAL_MESSAGE_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// A quarter of a frontend's default limit on the concurrent calls of one connection.
 const LEASES_PER_CONNECTION: usize = 500;
+/// Clients' calls are spread over this many connections to an address, which can be a balancer's.
+const FORWARDING_CONNECTIONS: usize = 8;
+/// Another of those is opened once each has this many calls.
+const FORWARDED_CALLS_MIN: usize = 8;
 
 /// Where a process listens.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -39,6 +43,8 @@ pub enum Address {
     Socket(SocketAddr),
     /// By `host:port`; the name is resolved at every new connection.
     Named(Arc<str>),
+    /// One address of a `host:port` that has several. The host still names the peer for TLS.
+    Resolved(Arc<str>, SocketAddr),
 }
 
 /// How connections are secured.
@@ -129,8 +135,8 @@ impl Lease {
     }
 
     /// The pool holds one reference itself.
-    fn is_full(&self) -> bool {
-        LEASES_PER_CONNECTION < Arc::strong_count(&self.0)
+    fn calls(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
     }
 }
 
@@ -232,16 +238,29 @@ impl Channels {
         Ok(self.lease(to, Traffic::Control)?.channel())
     }
 
-    /// Takes a place on the first connection for this traffic that has room, or on a new one.
+    /// Takes a place on a connection for this traffic: the least busy one for clients' calls, and
+    /// otherwise the first that has room.
     pub fn lease(&self, to: impl Into<Address>, traffic: Traffic) -> Result<Lease, Status> {
         let mut key = (to.into(), traffic, 0, self.pings);
         {
             let open = self.pool.open.read();
+            let mut least_busy: Option<&Lease> = None;
             while let Some(lease) = open.get(&key) {
-                if !lease.is_full() {
+                if traffic != Traffic::Forwarded && lease.calls() < LEASES_PER_CONNECTION {
                     return Ok(lease.clone());
                 }
+                if least_busy.is_none_or(|least| lease.calls() < least.calls()) {
+                    least_busy = Some(lease);
+                }
                 key.2 += 1;
+            }
+            let calls_max = if key.2 < FORWARDING_CONNECTIONS {
+                FORWARDED_CALLS_MIN
+            } else {
+                LEASES_PER_CONNECTION
+            };
+            if let Some(lease) = least_busy.filter(|it| it.calls() < calls_max) {
+                return Ok(lease.clone());
             }
         }
         self.nth(key.0, traffic, key.2)
@@ -320,7 +339,11 @@ impl ChannelsInner {
         let bad = |e: &dyn fmt::Display| {
             status::invalid_argument(format!("invalid address {to}: {e}; it must be host:port"))
         };
-        let endpoint = Endpoint::from_shared(format!("http://{to}")).map_err(|e| bad(&e))?;
+        let (authority, to) = match to {
+            Address::Resolved(name, socket) => (name.to_string(), socket.to_string()),
+            _ => (to.to_string(), to.to_string()),
+        };
+        let endpoint = Endpoint::from_shared(format!("http://{authority}")).map_err(|e| bad(&e))?;
         let host = endpoint.uri().host().unwrap_or_default().to_owned();
         if host.is_empty() || endpoint.uri().port().is_none() {
             return Err(bad(&"host or port is missing"));
@@ -346,10 +369,9 @@ impl ChannelsInner {
             true => endpoint.http2_reset_stream_duration(Duration::MAX),
             false => endpoint,
         };
-        let to = to.to_string();
         let (endpoint, secured) = match self.security.tls_for(&host)? {
             Some((tls, server_name)) => {
-                let origin = Uri::try_from(format!("https://{to}")).map_err(|e| bad(&e))?;
+                let origin = Uri::try_from(format!("https://{authority}")).map_err(|e| bad(&e))?;
                 let name = server_name.map_or(host, str::to_owned);
                 (endpoint.origin(origin), Some((tls.clone(), name)))
             }
@@ -416,6 +438,7 @@ impl fmt::Display for Address {
         match self {
             Self::Socket(at) => at.fmt(f),
             Self::Named(at) => f.write_str(at),
+            Self::Resolved(name, at) => write!(f, "{name} ({})", at.ip()),
         }
     }
 }

@@ -15,10 +15,15 @@ use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;
 use tonic::{Status, metadata::MetadataMap};
 
-use crate::{guard::AuthenticatedPeer, serve::ShownCertificates};
+use crate::{
+    guard::{AuthenticatedPeer, is_guarded},
+    serve::ShownCertificates,
+};
 
 /// The service from which gateways read their routes.
 pub const ROUTING_SERVICE: &str = "meridian.gateway.v1.RoutingService";
+/// The standard health service.
+pub const HEALTH_SERVICE: &str = "grpc.health.v1.Health";
 /// The length of a gateway's name.
 pub const NAME_BYTES_MAX: usize = 300;
 
@@ -36,6 +41,8 @@ const CALL_ID: &str = "meridian-gateway-call-id";
 const AGE: &str = "meridian-gateway-age";
 /// Present in the last attempt of a gateway that is stopping.
 const DRAINING: &str = "meridian-gateway-draining";
+/// A standby sets it in a call that it forwards.
+const FORWARDED: HeaderName = HeaderName::from_static("xdc-redirection-api");
 const CLIENTS_MAX: usize = 1_024;
 
 /// In the extensions of a call that a gateway makes for a client. Any caller can claim to be a
@@ -113,6 +120,24 @@ pub fn call_id_of(attempt: GatewayAttempt) -> Option<u128> {
     (id != 0).then_some(id)
 }
 
+/// Whether a gateway serves the RPC at this path to its clients.
+///
+/// A cluster serves guarded calls to any program on its own machine. A gateway there must not extend
+/// that to its clients.
+pub fn serves(path: &str) -> bool {
+    let (service, _) = path
+        .trim_start_matches('/')
+        .split_once('/')
+        .unwrap_or_default();
+    let is_known = proto_rpcs::SERVICES.iter().any(|it| it.name == service);
+    (is_known && !is_guarded(path)) || service == HEALTH_SERVICE
+}
+
+/// Whether a gateway or a standby makes the call for one of its own clients.
+pub(crate) fn is_for_client(headers: &HeaderMap) -> bool {
+    headers.contains_key(NAME) || headers.contains_key(FORWARDED)
+}
+
 /// Whether a text can be a gateway's name.
 pub fn is_name(text: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
@@ -153,6 +178,16 @@ impl ThroughGateway {
             )
         })?;
         Ok(Some(AuthenticatedPeer::client(holder)))
+    }
+
+    /// The holder of a gateway's key can name any certificate, so that key must open no other service.
+    pub(crate) fn check_path(path: &str) -> Result<(), Status> {
+        if serves(path) {
+            return Ok(());
+        }
+        Err(Status::permission_denied(format!(
+            "a gateway cannot call {path} for a client; connect to the cluster instead"
+        )))
     }
 
     /// Without an authorizer, a certificate is a caller's whole permission. A gateway must not lend

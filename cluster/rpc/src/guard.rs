@@ -410,6 +410,7 @@ where
         }
         let mut allowed = self.layer.check(peer.as_ref(), uri.path());
         if let Some(gateway) = ThroughGateway::take(request.headers_mut()) {
+            allowed = allowed.and_then(|()| ThroughGateway::check_path(uri.path()));
             if self.layer.reach != Reach::Authorized {
                 allowed = allowed.and_then(|()| gateway.require_client(request.extensions()));
             }

@@ -18,6 +18,7 @@ pub mod multiplex;
 pub mod nexus;
 pub mod origin;
 pub mod quota;
+mod reflection;
 pub mod replication;
 mod route;
 pub mod serve;
@@ -30,6 +31,7 @@ pub use channel::{ChannelOptions, Channels, INTERNAL_MESSAGE_BYTES_MAX, Lease, S
 pub use credentials::ClusterToken;
 pub use history::HistoryClient;
 pub use matching::MatchingClient;
+pub use reflection::Reflection;
 pub use replication::ReplicationClient;
 pub use serve::{
     Connection, Gate, Gated, Listener, PUBLIC_MESSAGE_BYTES_MAX, ServeOptions, Unread,

@@ -28,7 +28,7 @@ mod plain;
 use connection::Served;
 use held::Pool;
 pub use held::{Connection, Unread};
-pub use options::{SETTINGS, ServeOptions};
+pub use options::{CLIENT_HEADER_BYTES_MAX, SETTINGS, ServeOptions};
 use places::Places;
 
 /// The largest message accepted from a client.

@@ -29,6 +29,11 @@ pub trait Network: Send + Sync + 'static {
 
     /// Opens a port for datagrams; 0 lets the system choose one.
     fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>>;
+
+    /// Returns the addresses of `host:port`. A network that has no names returns none.
+    fn resolve<'a>(&'a self, _name: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 /// An open port for connections.
@@ -76,9 +81,14 @@ impl Network for SystemNetwork {
 
     fn connect<'a>(&'a self, to: &'a str) -> BoxFuture<'a, io::Result<Socket>> {
         Box::pin(async move {
-            let addresses = tokio::net::lookup_host(to).await?.collect();
+            let mut addresses = self.resolve(to).await?;
+            rotate(&mut addresses, crate::random::of_thread().number() as usize);
             undelayed(staggered::first_success(addresses, TcpStream::connect).await?)
         })
+    }
+
+    fn resolve<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async move { Ok(tokio::net::lookup_host(name).await?.collect()) })
     }
 
     fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
@@ -88,6 +98,15 @@ impl Network for SystemNetwork {
             socket.writable().await?;
             Ok(Box::new(socket) as Box<dyn Datagrams>)
         })
+    }
+}
+
+/// Spreads connections over a name's addresses, which a resolver may always return in one order.
+/// The resolver's preference for IPv4 or IPv6 stays.
+fn rotate(addresses: &mut [SocketAddr], turn: usize) {
+    let mut families = addresses.chunk_by_mut(|a, b| a.is_ipv4() == b.is_ipv4());
+    if let Some(preferred) = families.next() {
+        preferred.rotate_left(turn % preferred.len());
     }
 }
 
@@ -138,6 +157,17 @@ mod tests {
     use tokio::{io::AsyncWriteExt, time::timeout};
 
     use super::*;
+
+    #[test]
+    fn each_address_of_the_preferred_family_gets_its_turn() {
+        let all = ["10.0.0.1:1", "10.0.0.2:1", "[::1]:1"].map(|it| it.parse().unwrap());
+        let first = |turn| {
+            let mut addresses = all;
+            rotate(&mut addresses, turn);
+            addresses[0]
+        };
+        assert_eq!([0, 1, 2].map(first), [all[0], all[1], all[0]]);
+    }
 
     #[tokio::test]
     async fn a_socket_queues_little_that_it_cannot_send() {

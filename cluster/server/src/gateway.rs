@@ -1,5 +1,8 @@
 //! `meridian gateway`: its flags, certificates and signals.
 
+mod addresses;
+mod memory;
+
 use std::{net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::Context;
@@ -15,6 +18,7 @@ use futures::future::LocalBoxFuture;
 use prometheus::IntGauge;
 use tonic::metadata::AsciiMetadataKey;
 
+use self::memory::MemoryFlag;
 use crate::commands::StopSignal;
 
 const WAIT_MAX: Duration = Duration::from_secs(1_800);
@@ -24,17 +28,34 @@ const WAIT_MAX: Duration = Duration::from_secs(1_800);
 #[non_exhaustive]
 pub struct GatewayArgs {
     /// gRPC address of a cluster's frontend. Repeat it for each cluster, or separate the addresses
-    /// with commas.
-    #[arg(long, value_name = "HOST:PORT", required = true, value_delimiter = ',')]
+    /// with commas. A name with several addresses counts as several frontends.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        required_unless_present = "cluster_file",
+        value_delimiter = ','
+    )]
     pub cluster: Vec<String>,
+    /// A file with further addresses, one on each line. It is reloaded when it changes.
+    #[arg(long, value_name = "FILE")]
+    pub cluster_file: Option<PathBuf>,
     /// Address for gRPC clients and workers.
-    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7240")]
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7240", value_parser = addresses::listener)]
     pub listen: SocketAddr,
     /// Address for the HTTP API.
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = addresses::listener)]
     pub http_listen: Option<SocketAddr>,
+    /// A Host header that the HTTP API accepts; `*` matches any text. By default it accepts every
+    /// host, except that a loopback address accepts only loopback names.
+    #[arg(
+        long,
+        value_name = "PATTERN",
+        requires = "http_listen",
+        value_delimiter = ','
+    )]
+    pub http_allowed_host: Vec<String>,
     /// Address for /metrics, /health/live and /health/ready, without TLS.
-    #[arg(long, value_name = "IP:PORT")]
+    #[arg(long, value_name = "IP:PORT", value_parser = addresses::listener)]
     pub metrics_listen: Option<SocketAddr>,
     /// Unique name of this gateway in `meridian status`. Defaults to its host name and port.
     #[arg(long)]
@@ -74,7 +95,11 @@ pub struct GatewayArgs {
     /// How long a call may wait for an active cluster, unless its own deadline is earlier.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = wait)]
     pub max_hold: Duration,
-    /// Memory for open calls. Further calls fail with RESOURCE_EXHAUSTED, which SDKs retry.
+    // It precedes the flag, because reading a flag removes its source.
+    #[command(flatten)]
+    memory_flag: MemoryFlag,
+    /// Memory for connections, requests and responses. Beyond their share of it, calls fail with
+    /// RESOURCE_EXHAUSTED, which SDKs retry. In a container, the default is half of its limit.
     #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u32).range(8..))]
     pub max_call_memory_mib: u32,
     /// How long open calls may continue after SIGTERM.
@@ -126,7 +151,11 @@ impl GatewayArgs {
             .name
             .clone()
             .unwrap_or_else(|| default_name(self.listen));
-        let clusters = self.cluster.iter().map(|address| address.trim().to_owned());
+        let list = addresses::ClusterList {
+            flags: self.cluster.clone(),
+            file: self.cluster_file.clone(),
+            has_tls: self.cluster_ca.is_some(),
+        };
         let mut options = Options {
             grpc: self
                 .port(self.listen, Protocols::Grpc, certificates)
@@ -134,8 +163,10 @@ impl GatewayArgs {
             http_headers: vec![self.token_header.clone()],
             metrics: self.metrics_listen,
             hold_max: self.max_hold,
-            call_bytes_max: (self.max_call_memory_mib as usize) << 20,
-            ..Options::new(name, self.listen, clusters.collect())
+            call_bytes_max: self.memory_flag.bytes(self.max_call_memory_mib),
+            clusters: list.follow(certificates.tasks).await?,
+            http_hosts: self.http_allowed_host.clone(),
+            ..Options::new(name, self.listen, Vec::new())
         };
         if let Some(address) = self.http_listen {
             options.http = Some(self.port(address, Protocols::Web, certificates).await?);

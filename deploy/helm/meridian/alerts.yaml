@@ -278,6 +278,14 @@ groups:
           summary: Gateway {{ $labels.instance }} cannot use {{ $labels.address }}, and could not follow a failover to it.
           runbook_url: docs/guides/gateway.md#monitor-it
 
+      - alert: MeridianGatewayNameConflict
+        expr: meridian_gateway_name_conflicts > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The clusters of gateway {{ $labels.instance }} use one name for different namespaces, and only one of them gets its calls.
+          runbook_url: docs/guides/gateway.md#two-namespaces-with-one-name
+
       - alert: MeridianGatewayCertificateExpiring
         expr: min by (instance) (meridian_gateway_certificate_seconds_left) < 14 * 86400
         for: 10m

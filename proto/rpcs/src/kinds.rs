@@ -21,6 +21,13 @@ pub(crate) const fn later(name: &'static str, kind: Rpc) -> Rpc {
 }
 
 impl Rpc {
+    /// Whether its response may be large, as a page of a history or a list is.
+    pub fn has_pages(&self) -> bool {
+        self.long_poll == LongPoll::Read
+            || self.quota == QuotaClass::Visibility
+            || self.priority == Priority::Low
+    }
+
     /// Names the capability flag that tells clients whether it is served.
     pub(crate) const fn flag(self, flag: &'static str) -> Self {
         Self {

@@ -342,7 +342,7 @@ impl Host {
             let result = forward.await;
             self.metrics.forwarded(operation, cluster.as_str(), &result);
             result.map_err(|error| {
-                let is_unsent = status::is_connect_failure(&error);
+                let is_unsent = status::was_never_received(&error);
                 let error = status::unavailable_if_disconnected(
                     error,
                     format_args!("the active cluster {cluster}"),

@@ -1,45 +1,76 @@
 //! The choice of a frontend when the clusters disagree.
 
+use proto_failover::meridian::gateway::v1::ClusterRoutes;
+
 use super::*;
 
 const NAMES: [&str; 2] = ["west", "east"];
 
-/// Each cluster is `up` or `down`, followed by its id, active cluster and version of `orders`, if it
-/// has the namespace. A cluster that is `unknown` has never responded.
+fn address(name: &str) -> Address {
+    Address::Named(name.into())
+}
+
+fn listing(names: &[&str]) -> Routes {
+    let mut routes = Routes::default();
+    let wanted = names
+        .iter()
+        .map(|name| ((*name).into(), vec![address(name)]));
+    routes.set_addresses(&Vec::from_iter(wanted));
+    routes
+}
+
+/// A frontend is `up` or `down`, followed by its id, active cluster and version of `orders`, if it
+/// has the namespace. One that is `unknown` has never responded. Digits end its name, but not its
+/// cluster's.
+fn report(routes: &mut Routes, frontend: &str, line: &str) {
+    let words = Vec::from_iter(line.split(' '));
+    let contact = match words[0] {
+        "up" => Contact::Up,
+        cause => Contact::Down {
+            cause: cause.into(),
+        },
+    };
+    let namespaces = words[1..].chunks(3).map(|route| NamespaceRoute {
+        name: "orders".into(),
+        id: route[0].into(),
+        active_cluster: route[1].into(),
+        failover_version: route[2].parse().unwrap(),
+        is_global: route[2] != "0",
+        recognizes_call_ids: true,
+    });
+    let report = ClusterRoutes {
+        cluster: frontend.trim_end_matches(char::is_numeric).into(),
+        namespaces: namespaces.collect(),
+    };
+    let digest = format!("{report:?}").bytes().fold(0, |sum: u64, byte| {
+        sum.wrapping_mul(31).wrapping_add(byte.into())
+    });
+    let report = (line != "unknown").then(|| Report::new(digest, report));
+    routes.record(&address(frontend), contact, report);
+}
+
 fn routes(clusters: [&str; 2]) -> Routes {
-    let mut routes = Routes::new(&NAMES.map(str::to_owned));
-    for (frontend, line) in routes.frontends.iter_mut().zip(clusters) {
-        let words = Vec::from_iter(line.split(' '));
-        frontend.contact = match words[0] {
-            "up" => Contact::Up,
-            cause => Contact::Down {
-                cause: cause.into(),
-            },
-        };
-        let namespaces = words[1..].chunks(3).map(|route| NamespaceRoute {
-            name: "orders".into(),
-            id: route[0].into(),
-            active_cluster: route[1].into(),
-            failover_version: route[2].parse().unwrap(),
-            is_global: route[2] != "0",
-            recognizes_call_ids: true,
-        });
-        let report = ClusterRoutes {
-            cluster: frontend.address.clone(),
-            namespaces: namespaces.collect(),
-        };
-        frontend.report = (line != "unknown").then(|| report.into());
+    let mut routes = listing(&NAMES);
+    for (name, line) in NAMES.into_iter().zip(clusters) {
+        report(&mut routes, name, line);
     }
     routes
 }
 
-fn check(clusters: [&str; 2], expected: &str) {
-    let found = match routes(clusters).target(&Subject::Name("orders".into())) {
-        Some(target) if target.is_active => NAMES[target.frontend].to_owned(),
-        Some(target) => format!("through {}", NAMES[target.frontend]),
+fn orders() -> Subject {
+    Subject::Name("orders".into())
+}
+
+fn route(routes: &Routes) -> String {
+    match routes.target(&orders()) {
+        Some(target) if target.is_active => target.address.to_string(),
+        Some(target) => format!("through {}", target.address),
         None => "hold".to_owned(),
-    };
-    assert_eq!(found, expected, "{clusters:?}");
+    }
+}
+
+fn check(clusters: [&str; 2], expected: &str) {
+    assert_eq!(route(&routes(clusters)), expected, "{clusters:?}");
 }
 
 #[test]
@@ -68,7 +99,8 @@ fn a_cluster_without_the_namespace_gets_none_of_its_calls() {
 
 #[test]
 fn a_name_that_two_namespaces_share_has_one_route() {
-    check(["down old west 101", "up new east 2"], "east");
+    check(["up a west 1", "up b east 2"], "west");
+    check(["down a west 1", "up b east 2"], "hold");
     check(["up a west 0", "up b east 0"], "west");
     check(["down a west 0", "up b east 0"], "hold");
     check(["down system west 0", "up system east 0"], "hold");
@@ -78,12 +110,12 @@ fn a_name_that_two_namespaces_share_has_one_route() {
 fn endpoints_leave_a_cluster_that_may_be_cut_off() {
     let agreed = routes(["up a east 2", "up a east 2"]);
     let west = agreed.target(&Subject::Endpoints).unwrap();
-    assert_eq!(west.frontend, 0);
+    assert_eq!(&*west.listed, "west");
     assert!(!agreed.has_moved(&Subject::Endpoints, &west));
     let east = agreed
         .next_target(&Subject::Endpoints, Some(&west))
         .unwrap();
-    assert_eq!(east.frontend, 1);
+    assert_eq!(&*east.listed, "east");
 
     let taken_over = routes(["up a west 1", "up a east 2"]);
     assert!(taken_over.has_moved(&Subject::Endpoints, &west));
@@ -92,4 +124,66 @@ fn endpoints_leave_a_cluster_that_may_be_cut_off() {
         Some(east)
     );
     assert_eq!(taken_over.target(&Subject::AnyCluster), Some(west));
+}
+
+#[test]
+fn a_namespace_that_is_registered_again_takes_its_name_from_a_silent_cluster() {
+    let mut routes = routes(["down old west 101", "up old west 101"]);
+    report(&mut routes, "east", "up");
+    assert_eq!(route(&routes), "hold");
+    report(&mut routes, "east", "up new east 2");
+    assert_eq!(route(&routes), "east");
+    assert!(routes.name_conflicts().is_empty());
+}
+
+#[test]
+fn the_first_choice_stays_until_its_namespace_is_deleted() {
+    let mut routes = routes(["unknown", "up b east 2"]);
+    report(&mut routes, "west", "up a west 101");
+    assert_eq!(route(&routes), "east");
+    assert_eq!(routes.name_conflicts().len(), 1);
+    report(&mut routes, "east", "up");
+    assert_eq!(route(&routes), "west");
+    assert!(routes.name_conflicts().is_empty());
+}
+
+#[test]
+fn calls_spread_only_over_frontends_that_agree() {
+    let frontends = ["west1", "west2", "west3", "west4", "west5"];
+    let lines = [
+        "up a west 1",
+        "down a west 1",
+        "up b west 1",
+        "up a west 1",
+        "up",
+    ];
+    let mut routes = listing(&frontends);
+    for (frontend, line) in frontends.into_iter().zip(lines) {
+        report(&mut routes, frontend, line);
+    }
+    let target = routes.target(&orders()).unwrap();
+    let chosen = [0, 1, 2].map(|turn| routes.spread(&target, turn).address.to_string());
+    assert_eq!(chosen, ["west1", "west4", "west1"]);
+}
+
+#[test]
+fn a_report_outlasts_the_address_that_gave_it() {
+    let wanted = |east| {
+        [("west", "west"), ("east", east)].map(|(listed, at)| (listed.into(), vec![address(at)]))
+    };
+    let mut routes = Routes::default();
+    routes.set_addresses(&wanted("east1"));
+    report(&mut routes, "west", "up a west 1");
+    report(&mut routes, "east1", "up a east 2");
+    routes.set_addresses(&wanted("east2"));
+    assert_eq!(route(&routes), "east1");
+    report(&mut routes, "east2", "unknown");
+    routes.set_addresses(&wanted("east2"));
+    assert_eq!(route(&routes), "hold");
+    report(&mut routes, "east2", "up a east 2");
+    routes.set_addresses(&wanted("east2"));
+    assert_eq!(
+        (route(&routes).as_str(), routes.frontends().len()),
+        ("east2", 2)
+    );
 }

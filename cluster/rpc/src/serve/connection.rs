@@ -39,7 +39,7 @@ use super::{
 };
 use crate::{
     deadline,
-    gateway::ChainCache,
+    gateway::{self, ChainCache},
     keepalive::{HYPER_PING_TIMEOUT, KeepAlive, PingTimes},
     multiplex,
 };
@@ -130,6 +130,9 @@ impl Served {
         let serves_links = options.serves_links;
         let service = service_fn(move |request: http::Request<Incoming>| {
             let call = Call::begin(&shared);
+            if gateway::is_for_client(request.headers()) {
+                shared.mark_shared();
+            }
             let admitted = shared.check_share().and_then(|()| match &gate {
                 Some(gate) => gate.admit(request.uri().path()),
                 None => Ok(()),

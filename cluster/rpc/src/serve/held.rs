@@ -3,10 +3,11 @@
 //! more than their share.
 
 use std::{
+    any::Any,
     collections::BTreeMap,
     net::SocketAddr,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -32,6 +33,9 @@ const REQUEST_BYTES: usize = 8 * 1024;
 const SMALL_BYTES: usize = 1024;
 /// How long a connection may hold more than its share when there is too much.
 const GREEDY_FOR: Duration = Duration::from_secs(1);
+/// The limits of a connection that carries the calls of many clients count this many times. Any
+/// caller can claim that, but could as well open this many connections.
+const SHARED_SCALE: usize = 32;
 
 /// All connections of a listener together.
 #[derive(Debug)]
@@ -91,6 +95,9 @@ pub struct Connection {
     receiving: AtomicUsize,
     receiving_max: usize,
     reads: Arc<Semaphore>,
+    reads_max: usize,
+    /// Whether it is a gateway's, or a standby's that forwards calls.
+    is_shared: AtomicBool,
     unread: AtomicUsize,
     unread_max: usize,
     /// Its part of the pool.
@@ -101,6 +108,9 @@ pub struct Connection {
     answers: AtomicU64,
     /// Bytes that the client has sent.
     heard: AtomicUsize,
+    /// When it has last sent any, in milliseconds since `begun`.
+    heard_ms: AtomicU64,
+    attachment: OnceLock<Arc<dyn Any + Send + Sync>>,
     /// Since when the socket takes nothing, in milliseconds since `begun` and at least one; 0 when it does.
     blocked_ms: AtomicU64,
 }
@@ -139,6 +149,8 @@ impl Connection {
             receiving: AtomicUsize::new(0),
             receiving_max: options.receiving_bytes_max,
             reads: Arc::new(Semaphore::new(options.reads_max)),
+            reads_max: options.reads_max,
+            is_shared: AtomicBool::new(false),
             unread: AtomicUsize::new(0),
             unread_max: options.unread_bytes_max,
             held: AtomicUsize::new(0),
@@ -146,6 +158,8 @@ impl Connection {
             answered: Mutex::default(),
             answers: AtomicU64::new(0),
             heard: AtomicUsize::new(0),
+            heard_ms: AtomicU64::new(0),
+            attachment: OnceLock::new(),
             blocked_ms: AtomicU64::new(0),
         })
     }
@@ -157,6 +171,35 @@ impl Connection {
 
     pub(super) fn begun(&self) -> Instant {
         self.begun
+    }
+
+    /// Returns the state that the listener's service keeps with the connection, which has one type.
+    pub fn attachment<T: Any + Send + Sync>(&self, make: impl FnOnce() -> T) -> Arc<T> {
+        let attachment = self.attachment.get_or_init(|| Arc::new(make())).clone();
+        attachment.downcast().expect("a service attaches one type")
+    }
+
+    /// Completes once the client has sent nothing for this long, not even a response to a ping.
+    pub async fn until_silent_for(&self, length: Duration) {
+        let heard = || Duration::from_millis(self.heard_ms.load(Ordering::Relaxed));
+        while self.begun.elapsed() < heard() + length {
+            tokio::time::sleep_until(self.begun + heard() + length).await;
+        }
+    }
+
+    /// Raises its limits, because its sender has applied them to each of its own clients.
+    pub(super) fn mark_shared(&self) {
+        if !self.is_shared.swap(true, Ordering::Relaxed) {
+            self.reads.add_permits((SHARED_SCALE - 1) * self.reads_max);
+        }
+    }
+
+    fn scaled(&self, limit: usize) -> usize {
+        if self.is_shared.load(Ordering::Relaxed) {
+            limit.saturating_mul(SHARED_SCALE)
+        } else {
+            limit
+        }
     }
 
     /// Waits until the client has taken enough of its earlier answers. A client that asks for much and reads
@@ -171,7 +214,7 @@ impl Connection {
     pub fn hold(self: &Arc<Self>, bytes: usize) -> Option<Unread> {
         let before = self.unread.fetch_add(bytes, Ordering::Relaxed);
         let guard = Arc::new(Guard::Bytes(self.clone(), bytes));
-        (before + bytes <= self.unread_max).then_some(Unread { _guard: guard })
+        (before + bytes <= self.scaled(self.unread_max)).then_some(Unread { _guard: guard })
     }
 
     /// How long no call has been under way; `None` while one is.
@@ -185,6 +228,7 @@ impl Connection {
 
     pub(super) fn note_read(&self, bytes: usize) {
         self.heard.fetch_add(bytes, Ordering::Relaxed);
+        self.heard_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
     pub(super) fn note_write(&self, is_taken: bool) {
@@ -334,7 +378,7 @@ impl Half {
             .connection
             .receiving
             .fetch_add(bytes, Ordering::Relaxed);
-        let limit = self.connection.receiving_max;
+        let limit = self.connection.scaled(self.connection.receiving_max);
         if before + bytes > limit {
             return Err(Status::resource_exhausted(format!(
                 "incomplete requests on this connection exceed {limit} bytes"
@@ -408,41 +452,4 @@ impl Drop for Untaken {
 }
 
 #[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    fn connection() -> Arc<Connection> {
-        Connection::new(
-            ([127, 0, 0, 1], 1).into(),
-            &ServeOptions {
-                reads_max: 2,
-                unread_bytes_max: 10,
-                ..ServeOptions::public()
-            },
-            &Pool::new(&Metrics::new(), "test"),
-        )
-    }
-
-    #[tokio::test]
-    async fn a_client_that_takes_no_answers_waits_with_its_next_read() {
-        let connection = connection();
-        let turn = || connection.turn_to_read().now_or_never();
-        let (first, _second) = (turn().unwrap().unwrap(), turn().unwrap().unwrap());
-        assert!(turn().is_none());
-        drop(first);
-        assert!(turn().is_some());
-    }
-
-    #[tokio::test]
-    async fn answers_that_nobody_takes_hold_so_many_bytes_and_no_more() {
-        let connection = connection();
-        let six = connection.hold(6).unwrap();
-        assert!(connection.hold(5).is_none());
-        let _four = connection.hold(4).unwrap();
-        assert!(connection.hold(1).is_none());
-        drop(six);
-        assert!(connection.hold(6).is_some());
-    }
-}
+mod tests;

@@ -6,6 +6,8 @@ use cluster_runtime::{AnyKey, Key, Settings, settings::UNLIMITED};
 
 use super::PUBLIC_MESSAGE_BYTES_MAX;
 
+/// The headers that a client's call may have. Tokens that list many groups reach tens of kilobytes.
+pub const CLIENT_HEADER_BYTES_MAX: u32 = 64 * 1024;
 /// Longer than any connection lives.
 const NEVER: Duration = Duration::from_secs(365 * 86_400);
 
@@ -136,8 +138,8 @@ impl ServeOptions {
             unread_bytes_max: 64 * 1024 * 1024,
             unread_timeout: Duration::from_secs(60),
             held_bytes_max: 1 << 30,
-            // Tokens that list many groups reach tens of kilobytes.
-            header_bytes_max: 64 * 1024,
+            // A gateway and a standby add their own.
+            header_bytes_max: CLIENT_HEADER_BYTES_MAX + 32 * 1024,
             speaks_http1: false,
             serves_links: false,
         }

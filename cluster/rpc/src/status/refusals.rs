@@ -46,10 +46,20 @@ pub fn is_not_sent(status: &Status) -> bool {
     status.metadata().contains_key(NOT_SENT) && !mutant::is(Mutant::NotSentForgotten)
 }
 
-/// Whether a call has failed before it had a connection, so that it was not sent.
-pub fn is_connect_failure(error: &(dyn std::error::Error + 'static)) -> bool {
+/// Whether a call has failed before its server could see it: there was no connection, or the server
+/// was renewing the connection and has declined the call.
+pub fn was_never_received(error: &(dyn std::error::Error + 'static)) -> bool {
+    let is_declined = |error: &h2::Error| {
+        // A GOAWAY fails only the streams after the last one that the server will process.
+        let is_late = error.is_go_away() && error.reason() == Some(h2::Reason::NO_ERROR);
+        error.is_remote() && (is_late || error.reason() == Some(h2::Reason::REFUSED_STREAM))
+    };
     let mut causes = std::iter::successors(Some(error), |&error| error.source());
-    causes.any(|cause| cause.is::<tonic::ConnectError>())
+    causes.any(|cause| {
+        cause.is::<tonic::ConnectError>()
+            || cause.downcast_ref().is_some_and(hyper::Error::is_canceled)
+            || cause.downcast_ref().is_some_and(is_declined)
+    })
 }
 
 const NOT_SENT: &str = "meridian-not-sent";

@@ -90,7 +90,7 @@ impl MemoryBudget {
 /// Returns the lowest memory limit of this process's cgroup and its ancestors, for cgroup v1 or v2.
 ///
 /// A container can have its own cgroup mounted as the root, so missing directories are skipped.
-fn cgroup_limit(root: &Path) -> Option<u64> {
+pub(crate) fn cgroup_limit(root: &Path) -> Option<u64> {
     let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
     let limits = groups.lines().filter_map(|line| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;

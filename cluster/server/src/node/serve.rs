@@ -12,6 +12,7 @@ use cluster_frontend::Readiness;
 use cluster_http::HttpApi;
 use cluster_membership::Role;
 use cluster_rpc::{
+    Reflection,
     guard::{Callers, OtherClusters, Reach, guarded},
     serve::{Gzip, Listener, ServeOptions},
 };
@@ -23,7 +24,6 @@ use tokio::sync::watch;
 use tonic::service::{Routes, RoutesBuilder};
 use tonic_health::{ServingStatus, server::HealthReporter};
 
-use super::reflection::Reflection;
 use crate::{
     config::{NodeConfig, TlsGroup},
     node::{
@@ -178,7 +178,7 @@ impl Listeners {
             }
             None => guarded(routes, callers, &self.others, Reach::Replication),
         };
-        let reflection = Reflection::default();
+        let reflection = Reflection::new(proto_failover::DESCRIPTORS);
         for (role, (listener, callers)) in self.roles {
             let gate = running.gate.clone().filter(|_| role == Role::Frontend);
             let mounted = running.routes.get(&role);

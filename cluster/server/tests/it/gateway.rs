@@ -34,6 +34,9 @@ use crate::{
 mod access;
 mod closed_runs;
 mod first_response;
+mod frontends;
+mod sharing;
+mod transparency;
 
 pub struct Running {
     ports: Gateway,
@@ -87,6 +90,15 @@ impl Running {
                 .contains(&format!("meridian_gateway_{line}\n"))
         })
         .await;
+    }
+
+    /// Returns the value of a series, as a scrape gets it.
+    async fn metric(&self, series: &str) -> f64 {
+        let at = self.ports.metrics_address.unwrap();
+        let (_, text) = call_at(at, "GET /metrics", "", "").await;
+        let prefix = format!("meridian_gateway_{series} ");
+        let value = text.lines().find_map(|line| line.strip_prefix(&prefix));
+        value.map_or(0.0, |value| value.parse().unwrap())
     }
 
     async fn readiness(&self) -> (u16, String) {
@@ -213,6 +225,13 @@ impl Sites {
     }
 }
 
+fn cut() -> Way {
+    Way {
+        is_cut: true,
+        ..Way::default()
+    }
+}
+
 fn workflow() -> Option<WorkflowExecution> {
     Some(WorkflowExecution {
         workflow_id: "a".into(),
@@ -294,10 +313,6 @@ async fn long_polls_leave_a_silent_cluster_without_an_error() {
     let poll = sites.gateway.idle_poll();
     sites.gateway.until_metric("open_calls 2").await;
     sites.west.wait_until_more(BEING_SERVED, 1.0).await;
-    let cut = || Way {
-        is_cut: true,
-        ..Way::default()
-    };
     sites.to_west.set(cut(), cut());
     sites.east.fail_over_to("east").await;
 
@@ -397,7 +412,7 @@ async fn a_write_that_the_standby_could_not_forward_waits_for_a_late_failover() 
 async fn held_calls_are_bounded_in_time_and_memory() {
     let sites = Sites::start(|options| {
         options.hold_max = Duration::from_secs(5);
-        options.call_bytes_max = 20_000;
+        options.call_bytes_max = 1 << 20;
     })
     .await;
     sites.disconnect(&sites.to_west).await;
@@ -410,7 +425,7 @@ async fn held_calls_are_bounded_in_time_and_memory() {
     assert_eq!(
         sites
             .gateway
-            .signal("one more")
+            .signal(&"x".repeat(500_000))
             .await
             .unwrap()
             .unwrap_err()

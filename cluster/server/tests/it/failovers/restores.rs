@@ -198,7 +198,7 @@ async fn a_deletion_counts_from_its_request_and_not_from_the_removal() {
 
     let restored = restore(&west, &format!("--at {at} --terminated-or-deleted")).await;
     assert_eq!(restored, (0, vec!["pending restored_closed".to_owned()]));
-    sleep(Duration::from_secs(120)).await;
+    sleep(Duration::from_secs(90)).await;
     assert_eq!(
         events(&west, "pending").await.last(),
         Some(&EventType::WorkflowExecutionTerminated)

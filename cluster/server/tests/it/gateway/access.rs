@@ -6,6 +6,8 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use certs::{Leaf, Source, Store, issue::issue};
 use cluster_authorization::CertificateRule;
 use cluster_rpc::ClusterToken;
+use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
+use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use tonic::transport::Channel;
 
@@ -69,21 +71,26 @@ async fn through_gateway(dir: &Path, west: &Cluster, client_ca: Option<&Path>) -
     cluster::channel(&gateway.ports.address.to_string(), to_gateway)
 }
 
-async fn start_as_operator(dir: &Path, channel: &Channel) -> Result<(), Status> {
+fn as_operator<T>(dir: &Path, message: T) -> tonic::Request<T> {
     let operator = issue(dir, &Leaf::new("operator")).unwrap().certificate;
     let chain = BASE64_STANDARD.encode(CertificateDer::from_pem_file(operator).unwrap());
-    let mut request = tonic::Request::new(api::StartWorkflowExecutionRequest {
-        namespace: "payroll".into(),
-        ..start_request("a")
-    });
+    let mut request = tonic::Request::new(message);
     request
         .metadata_mut()
         .insert("meridian-gateway", "door".parse().unwrap());
     request
         .metadata_mut()
         .insert("meridian-client-certificates", chain.parse().unwrap());
+    request
+}
+
+async fn start_as_operator(dir: &Path, channel: &Channel) -> Result<(), Status> {
+    let request = api::StartWorkflowExecutionRequest {
+        namespace: "payroll".into(),
+        ..start_request("a")
+    };
     WorkflowServiceClient::new(channel.clone())
-        .start_workflow_execution(request)
+        .start_workflow_execution(as_operator(dir, request))
         .await
         .map(drop)
 }
@@ -108,6 +115,13 @@ async fn a_client_has_the_permissions_of_its_own_certificate() {
     }
     let trusted = peers::channel(credentials(dir, "gateway"), &west).await;
     start_as_operator(dir, &trusted).await.unwrap();
+
+    let mut admin = AdminServiceClient::new(trusted);
+    let request = as_operator(dir, DescribeClusterRequest::default());
+    denied(
+        admin.describe_cluster(request).await.map(drop),
+        &["a gateway cannot call"],
+    );
 }
 
 #[tokio::test]
