@@ -13,7 +13,8 @@ use tokio::sync::Mutex;
 use crate::{
     CertError, ClientTls, Expiry, Issuers, Pem, ServerTls, Source, digest,
     expiry::unix_seconds,
-    identity::{Content, Material},
+    identity::{Content, Material, parse_revoked},
+    revoke::undoes,
 };
 
 /// One source, and what it was last good for. Clones are the same store.
@@ -129,6 +130,9 @@ impl Store {
             return Ok(Reload::Unchanged);
         }
         let material = Material::check(&self.0.source, &content, now)?;
+        if let Some(published) = &seen.published {
+            keep_revocations(&self.0.source, published, &content)?;
+        }
         // Both sides are made before either is published.
         let server = material.server(&self.0.source)?;
         let client = material.client(&self.0.source)?;
@@ -189,6 +193,27 @@ impl Store {
             seen.complaint = Some(error);
         }
     }
+}
+
+/// Refuses an older revocation list, such as one from a backup. It would admit revoked certificates.
+fn keep_revocations(source: &Source, old: &Content, new: &Content) -> Result<(), CertError> {
+    for ((file, old), new) in source.revoked.iter().zip(&old.revoked).zip(&new.revoked) {
+        let (old, new) = (
+            parse_revoked(file.place(), old)?,
+            parse_revoked(file.place(), new)?,
+        );
+        // A file can have an earlier list of a CA beside its current one.
+        let mut added = new.iter().filter(|list| !old.contains(list));
+        let dropped = Vec::from_iter(old.iter().filter(|list| !new.contains(list)));
+        if added.any(|new| dropped.iter().any(|old| undoes(new, old))) {
+            return Err(CertError::new(
+                file.place(),
+                "is older than the revocation list in use",
+                "install the CA's latest list",
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn digests(source: &Source, content: &Content) -> Vec<(PathBuf, String)> {

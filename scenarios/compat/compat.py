@@ -16,6 +16,7 @@ from scenarios.harness.process import listening
 from scenarios.python.program import run_and_exit
 from scenarios.compat.servers import CACHE
 
+GATEWAY_OFFSET = 50
 ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
 # What is off by default on both servers, and has cases.
 SWITCHES = [
@@ -69,6 +70,19 @@ def served(name: str, port: int, only: str) -> Path:
         return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only, is_temporal=name == "temporal")
 
 
+def served_through_gateway(port: int, only: str) -> Path:
+    """Like `served`, for a Meridian server behind a gateway."""
+    from scenarios.compat.cases.constrained import CONSTRAINED_SETTINGS
+
+    gateway = [servers.meridian(), "gateway", "--cluster", f"127.0.0.1:{port}", "--listen", f"127.0.0.1:{port + GATEWAY_OFFSET}"]
+    print(f"meridian behind a gateway on port {port + GATEWAY_OFFSET}", flush=True)
+    with (
+        listening(servers.command("meridian", SETTINGS, port, CONSTRAINED_SETTINGS), CACHE / "behind-gateway.log", port),
+        listening(gateway, CACHE / "gateway.log", port + GATEWAY_OFFSET),
+    ):
+        return write(CACHE / "gateway.json", f"127.0.0.1:{port + GATEWAY_OFFSET}", only)
+
+
 def write(file: Path, address: str, only: str, is_temporal: bool = False) -> Path:
     recorded = asyncio.run(record(address, only, is_temporal))
     file.write_text(json.dumps(recorded, indent=1, ensure_ascii=False))
@@ -87,6 +101,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", default="", help="cases whose name contains this")
     parser.add_argument("--port", type=int, default=27233, help="for Temporal; Meridian takes the one 100 above it")
+    parser.add_argument("--gateway", action="store_true", help="also play the cases through a gateway")
     modes = parser.add_subparsers(dest="command")
     one = modes.add_parser("record", help="play the cases against a running server")
     one.add_argument("address")
@@ -98,7 +113,7 @@ def main() -> None:
     arguments = parser.parse_args()
     servers.in_environment()
     try:
-        entries = intended.load()
+        entries, of_gateway = intended.load(), intended.load(intended.GATEWAY_FILE)
     except intended.MalformedEntry as error:
         sys.exit(str(error))
 
@@ -110,7 +125,12 @@ def main() -> None:
     else:
         files = [served("temporal", arguments.port, arguments.only), served("meridian", arguments.port + 100, arguments.only)]
     temporal, meridian = (read(file, arguments.only) for file in files)
-    sys.exit(0 if report(temporal, meridian, whole=not arguments.only, entries=entries) else 1)
+    has_passed = report(temporal, meridian, whole=not arguments.only, entries=entries)
+    if arguments.gateway:
+        gateway = read(served_through_gateway(arguments.port + 200, arguments.only), arguments.only)
+        # The gateway refuses some calls, so entries about their responses match nothing here.
+        has_passed &= report(temporal, gateway, whole=False, entries=[*entries, *of_gateway])
+    sys.exit(0 if has_passed else 1)
 
 
 if __name__ == "__main__":

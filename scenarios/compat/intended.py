@@ -9,6 +9,7 @@ from typing import Any
 from scenarios.compat.differences import Difference
 
 FILE = Path(__file__).with_name("intended.toml")
+GATEWAY_FILE = FILE.with_name("intended-gateway.toml")
 MAX_FREE_TEXT_ENTRIES = 10
 ARROW = " -> "
 KEY_TYPES: dict[str, type | tuple[type, ...]] = {
@@ -57,8 +58,8 @@ class Entry:
         return any(values.match(difference) for values in self.values)
 
 
-def load() -> list[Entry]:
-    return parse(FILE.read_text())
+def load(file: Path = FILE) -> list[Entry]:
+    return parse(file.read_text())
 
 
 def parse(text: str) -> list[Entry]:

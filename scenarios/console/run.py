@@ -201,7 +201,7 @@ def the_survivor_forces_a_failover(site: Site) -> None:
 
     east.send_signal(signal.SIGSTOP)
     viewer.open(west)
-    viewer.see("Not protected: 3 of 3", "Active is unavailable", "east does not respond", "Last contact")
+    viewer.see("Down or cut off", "Not protected: 3 of 3", "Active is unavailable", "east does not respond", "Last contact")
     east.kill()
     viewer.inspect("overview-outage")
     viewer.click("a", HOSTILE)
@@ -332,7 +332,7 @@ def the_active_cluster_continues_alone(site: Site) -> None:
     viewer = site.viewer
     site.east.kill()
     wait_until_shown(site, "td", "(alone)")
-    viewer.see("Not protected: 2 of 2", "west continued alone", "Evidence:")
+    viewer.see("Running alone", "Not protected: 2 of 2", "west continued alone", "Evidence:")
     assert "os error" not in viewer.driver.execute_script("return document.querySelector('.namespaces').innerText")
     assert viewer.driver.execute_script("const t = document.querySelector('.table'); return t.scrollWidth <= t.clientWidth")
     viewer.inspect("overview-alone")

@@ -344,6 +344,38 @@ async fn a_revocation_covers_the_certificates_that_were_renewed() {
 }
 
 #[tokio::test]
+async fn an_older_revocation_list_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let [east, _] = [
+        store(dir.path(), "east").await,
+        store(dir.path(), "north").await,
+    ];
+    let west = issue::issue(dir.path(), &Leaf::new("west")).unwrap();
+    let list = certs::revoke::ensure_list(dir.path()).unwrap();
+    let empty = std::fs::read(&list).unwrap();
+    let source = Source {
+        revoked: vec![revoke(dir.path(), "east").unwrap().into()],
+        ..west.mutual()
+    };
+    let west = Store::open(source).await.unwrap();
+
+    std::fs::write(&list, empty).unwrap();
+    assert!(
+        west.reload_now()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("is older")
+    );
+    // A copy of the CA's folder reaches the same number with another revocation.
+    revoke(dir.path(), "north").unwrap();
+    assert!(west.reload_now().await.is_err());
+    assert!(meet(&west.server(), &east.client()).await.is_err());
+    revoke(dir.path(), "east").unwrap();
+    assert_eq!(west.reload_now().await.unwrap(), Reload::Published);
+}
+
+#[tokio::test]
 async fn a_revocation_list_without_effect_is_reported() {
     let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let west = issue::issue(own.path(), &Leaf::new("west")).unwrap();

@@ -145,7 +145,7 @@ impl Authorization {
             subject: peer.subject.clone(),
             ..Default::default()
         };
-        for rule in &self.0.options.certificates {
+        for rule in self.0.certificates.load().iter() {
             if rule.applies_to(peer, is_cluster) {
                 claims.grant(rule.permissions.iter().map(String::as_str), None);
             }

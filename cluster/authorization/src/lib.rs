@@ -20,6 +20,7 @@ mod watch;
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
+use arc_swap::ArcSwap;
 use cluster_audit::AuditLog;
 use cluster_rpc::{ChannelOptions, Channels, Security, guard::AuthenticatedPeer, web::WebClient};
 use cluster_runtime::{
@@ -122,6 +123,8 @@ pub struct Authorization(Arc<Inner>);
 struct Inner {
     tokens: Tokens,
     options: Options,
+    /// They replace those of `options`.
+    certificates: ArcSwap<Vec<CertificateRule>>,
     is_cluster: Box<dyn Fn(&AuthenticatedPeer) -> bool + Send + Sync>,
     watch: Arc<Watch>,
     external: Option<Arc<External>>,
@@ -162,6 +165,7 @@ impl Authorization {
         }
         Self(Arc::new(Inner {
             tokens: Tokens::new(keys, &options),
+            certificates: ArcSwap::from_pointee(options.certificates.clone()),
             options,
             is_cluster: Box::new(is_cluster),
             watch: Arc::new(Watch::new(metrics, audit)),
@@ -171,6 +175,11 @@ impl Authorization {
 }
 
 impl Authorization {
+    /// Replaces the rules for certificates, also for the next call on each open connection.
+    pub fn set_certificate_rules(&self, rules: Vec<CertificateRule>) {
+        self.0.certificates.store(Arc::new(rules));
+    }
+
     /// The header that has the token.
     pub fn header(&self) -> &str {
         &self.0.options.header

@@ -5,6 +5,7 @@
 //! which [`guard`] decides whether an edit is safe, [`plan`] what to request, and [`steps`] what the
 //! operator must do. The commands have no access to the hosts, so they copy and restart nothing.
 
+mod access;
 mod action;
 mod adopt;
 mod apply;
@@ -16,6 +17,7 @@ mod directory;
 mod disk;
 mod files;
 mod from_temporal;
+mod generation;
 mod guard;
 mod init;
 mod observed;

@@ -1,14 +1,42 @@
 //! Shows the protection that `GetStatus` reports, in the words of `meridian status`.
 
 use maud::{Markup, html};
-use proto_failover::meridian::failover::v1::{NamespaceStatus, Protection, ReadinessState};
+use proto_failover::meridian::failover::v1::{
+    Availability, NamespaceStatus, Protection, ReadinessState,
+};
 
 use crate::{
     format,
     widgets::{self, Tone},
 };
 
-/// Summarizes all namespaces in one line.
+/// Says whether workflows run, by the namespaces that are worst off. Returns a title and a sentence,
+/// unless all of them run with their standbys.
+pub(crate) fn availability(all: &[NamespaceStatus]) -> Option<(Tone, &'static str, String)> {
+    let worst = all.iter().min_by_key(|one| one.availability())?;
+    let (tone, title) = match worst.availability() {
+        Availability::Unspecified | Availability::Running => return None,
+        Availability::Down => (Tone::Bad, "Down"),
+        Availability::Unknown => (Tone::Bad, "Down or cut off"),
+        Availability::Impaired => (Tone::Bad, "Impaired"),
+        Availability::TakenOver => (Tone::Warn, "Running alone since a takeover"),
+        Availability::Alone => (Tone::Warn, "Running alone"),
+    };
+    let alike = all
+        .iter()
+        .filter(|one| one.availability_detail == worst.availability_detail);
+    let affected = match alike.count() {
+        1 => worst.namespace.clone(),
+        count => format::counted(count, "namespace"),
+    };
+    Some((
+        tone,
+        title,
+        format!("{affected}: {}.", worst.availability_detail),
+    ))
+}
+
+/// Summarizes the protection of all namespaces in one line.
 pub(crate) fn headline(all: &[NamespaceStatus]) -> (Tone, String) {
     let replicated = Vec::from_iter(
         all.iter()

@@ -41,6 +41,9 @@ pub(crate) struct Budget {
     total: Meter,
     /// The calls that wait for a cluster. They get at most half of the limit.
     held: Meter,
+    /// The buffers of the connections. They count for at most half of the limit, because a refused
+    /// call would free none of them.
+    buffers: Meter,
 }
 
 /// The memory of one connection.
@@ -132,12 +135,17 @@ impl Budget {
         Self {
             limit,
             total: Meter::default(),
+            buffers: Meter::default(),
             held: Meter::default(),
         }
     }
 
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
+    }
+
     pub(crate) fn used(&self) -> usize {
-        self.total.get()
+        self.total.get() + self.buffers.get().min(self.limit / 2)
     }
 
     pub(crate) fn client(&self) -> ClientAccount {
@@ -145,7 +153,7 @@ impl Budget {
             budget: self.clone(),
             meter: Meter::default(),
             unread: Meter::default(),
-            _buffers: self.total.charge(CONNECTION_BYTES),
+            _buffers: self.buffers.charge(CONNECTION_BYTES),
         }
     }
 

@@ -1,10 +1,17 @@
 //! Follows the list of clusters and the addresses of its names, and runs a watcher for each frontend.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::Arc,
+    time::Duration,
+};
 
+use certs::Store;
 use cluster_rpc::{ClusterToken, channel::Address};
 use cluster_runtime::{CancellationToken, TaskKind, Tasks};
 use futures::future::join_all;
+use proto_failover::meridian::failover::v1::{GatewayReport, LoadedFile};
 use proto_ids::maps::HashMap;
 use tokio::{
     sync::watch,
@@ -18,12 +25,14 @@ use crate::{
 };
 
 const REFRESH_EVERY: Duration = Duration::from_secs(2);
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the watchers share.
 pub(crate) struct Discovery {
     pub gateway: String,
     pub token: ClusterToken,
+    pub certificates: Vec<Store>,
     pub proxy: Arc<Proxy>,
 }
 
@@ -37,13 +46,6 @@ impl Discovery {
         loop {
             let listed = clusters.borrow().clone();
             let next = join_all(listed.iter().map(|name| self.resolve(name, &addresses))).await;
-            for (gone, _) in addresses
-                .iter()
-                .filter(|(it, _)| !listed.contains(&it.to_string()))
-            {
-                // It fails only if the series does not exist.
-                let _ = self.proxy.metrics.cluster_up.remove_label_values(&[gone]);
-            }
             addresses = next;
             self.change_routes(|routes| routes.set_addresses(&addresses));
             self.update_watchers(&mut watchers, &tasks);
@@ -51,10 +53,55 @@ impl Discovery {
         }
     }
 
+    /// Describes this gateway to the clusters.
+    pub(crate) fn report(&self) -> GatewayReport {
+        let files = BTreeSet::from_iter(self.certificates.iter().flat_map(Store::digests));
+        let files = files.into_iter().map(|(path, digest)| LoadedFile {
+            path: path.display().to_string(),
+            digest,
+            ..LoadedFile::default()
+        });
+        let ends = self
+            .certificates
+            .iter()
+            .filter_map(|store| store.expiries().iter().map(|it| it.not_after).min());
+        GatewayReport {
+            release: self.proxy.env.release.to_string(),
+            files: files.collect(),
+            certificate_expiry_time: ends
+                .min()
+                .map(|seconds| prost_types::Timestamp { seconds, nanos: 0 }),
+            is_stopping: self.proxy.stopping.is_cancelled(),
+        }
+    }
+
+    /// Reports the stop to each frontend. The clusters would otherwise report a failed gateway.
+    pub(crate) async fn announce_stop(self: Arc<Self>) {
+        self.proxy.stopping.cancelled().await;
+        let watchers = {
+            let routes = self.proxy.routes.borrow();
+            let up = routes
+                .frontends()
+                .iter()
+                .filter(|it| it.contact == Contact::Up);
+            Vec::from_iter(up.map(|frontend| Watcher {
+                discovery: self.clone(),
+                address: frontend.address.clone(),
+            }))
+        };
+        // A failure only costs that report.
+        let _ = timeout(
+            ANNOUNCE_TIMEOUT,
+            join_all(watchers.iter().map(|it| it.poll(None))),
+        )
+        .await;
+    }
+
     /// Applies a change, which returns whether open calls have to see it, and reports the result.
     pub(crate) fn change_routes(&self, change: impl FnOnce(&mut Routes) -> bool) {
         self.proxy.routes.send_if_modified(|routes| {
             let known = routes.name_conflicts().clone();
+            let listed = Vec::from_iter(routes.frontends().iter().map(|it| it.listed.clone()));
             if !change(routes) {
                 return false;
             }
@@ -65,10 +112,23 @@ impl Discovery {
             metrics
                 .name_conflicts
                 .set(routes.name_conflicts().len() as i64);
-            for same in routes.frontends().chunk_by(|a, b| a.listed == b.listed) {
-                let is_up = same.iter().any(|it| it.contact == Contact::Up);
-                let gauge = metrics.cluster_up.with_label_values(&[&same[0].listed]);
-                gauge.set(is_up.into());
+            let mut up = BTreeMap::<_, bool>::new();
+            for frontend in routes
+                .frontends()
+                .iter()
+                .filter(|it| it.contact != Contact::Replaced)
+            {
+                *up.entry(frontend.listed.clone()).or_default() |= frontend.contact == Contact::Up;
+            }
+            for gone in listed.iter().filter(|it| !up.contains_key(*it)) {
+                // It fails only if the series does not exist.
+                let _ = metrics.cluster_up.remove_label_values(&[gone]);
+            }
+            for (listed, is_up) in up {
+                metrics
+                    .cluster_up
+                    .with_label_values(&[&listed])
+                    .set(is_up.into());
             }
             true
         });

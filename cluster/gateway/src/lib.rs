@@ -16,6 +16,7 @@ mod call;
 mod discovery;
 mod grpc_health;
 mod health;
+mod load;
 mod methods;
 mod metrics;
 mod options;

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::LazyLock};
 
 use cluster_rpc::gateway;
 use prost_reflect::{DescriptorPool, MessageDescriptor};
-use proto_rpcs::{LongPoll, Repeat, Rpc, Scope};
+use proto_rpcs::{LongPoll, QuotaClass, Repeat, Rpc, Scope};
 
 use crate::{routes::Subject, wire};
 
@@ -28,8 +28,9 @@ pub(crate) enum Kind {
     WithCallId,
     /// It is sent again.
     Repeatable,
-    /// A wait for new events. It is sent again, because an empty response would end the history.
-    HistoryPoll,
+    /// A wait for new events or for another change. It is sent again, because an empty response would
+    /// end a history.
+    Wait,
     /// An update with its id. It is sent again, by the SDK if the gateway is stopping.
     Update,
     /// An update-with-start that has its ids. It is sent again.
@@ -54,7 +55,8 @@ pub(crate) struct Method {
     ids: Vec<FieldPath>,
     namespace: Option<FieldPath>,
     task_token: Option<FieldPath>,
-    wait_new_event: Option<FieldPath>,
+    /// The field that turns a read into a wait.
+    waits_if: Option<FieldPath>,
     /// The subject of a request that names no namespace.
     otherwise: Subject,
 }
@@ -77,6 +79,8 @@ impl Method {
     }
 
     fn new(row: &Rpc, request: &MessageDescriptor) -> Self {
+        let mut waits_if = ["wait_new_event", "long_poll_token"].into_iter();
+        let waits_if = waits_if.find_map(|name| field_path(request, name));
         let kind = match row.repeat {
             Repeat::Never(_) => Kind::AtMostOnce,
             Repeat::WithCallId => Kind::WithCallId,
@@ -85,6 +89,12 @@ impl Method {
             _ if row.name == "ExecuteMultiOperation" => Kind::UpdateWithStart,
             _ if row.name == "QueryWorkflow" => Kind::Query,
             _ if row.name == "PollWorkflowExecutionUpdate" => Kind::UpdatePoll,
+            _ if row.long_poll == LongPoll::Read
+                && row.quota == QuotaClass::Long
+                && waits_if.is_none() =>
+            {
+                Kind::Wait
+            }
             Repeat::Always | Repeat::Harmless(_) | Repeat::WithIds(_) => Kind::Repeatable,
         };
         let ids = match row.repeat {
@@ -104,7 +114,7 @@ impl Method {
                 .then(|| field_path(request, "namespace"))
                 .flatten(),
             task_token: field_path(request, "task_token"),
-            wait_new_event: field_path(request, "wait_new_event"),
+            waits_if,
             otherwise: match row.name.contains("NexusEndpoint") {
                 true => Subject::Endpoints,
                 false => Subject::AnyCluster,
@@ -121,8 +131,8 @@ impl Method {
         let has = |path: &FieldPath| wire::field(message, path).is_some();
         if !self.ids.iter().all(has) {
             Kind::WithCallId
-        } else if self.wait_new_event.as_ref().is_some_and(has) {
-            Kind::HistoryPoll
+        } else if self.waits_if.as_ref().is_some_and(has) {
+            Kind::Wait
         } else {
             self.kind
         }
@@ -149,7 +159,7 @@ fn all() -> BTreeMap<String, Method> {
         ids: Vec::new(),
         namespace: None,
         task_token: None,
-        wait_new_event: None,
+        waits_if: None,
         otherwise: Subject::AnyCluster,
     };
     let mut methods = BTreeMap::from([(HEALTH_CHECK.to_owned(), health)]);
@@ -266,6 +276,22 @@ mod tests {
                 Subject::Id(id())
             );
         }
+    }
+
+    #[test]
+    fn a_read_that_waits_is_a_long_poll() {
+        let waiting = DescribeActivityExecutionRequest {
+            long_poll_token: vec![1].into(),
+            ..Default::default()
+        };
+        assert!(
+            method("DescribeActivityExecution")
+                .kind(&waiting.encode_to_vec())
+                .is_long()
+        );
+        assert!(!method("DescribeActivityExecution").kind(&[]).is_long());
+        assert!(!method("GetWorkflowExecutionHistory").kind(&[]).is_long());
+        assert!(method("PollActivityExecution").kind(&[]).is_long());
     }
 
     #[test]

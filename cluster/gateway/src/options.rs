@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use certs::ServerTls;
+use certs::{ServerTls, Store};
 use cluster_rpc::{ClusterToken, Security};
 use tokio::sync::watch;
 
@@ -15,6 +15,8 @@ pub struct Options {
     pub clusters: watch::Receiver<Vec<String>>,
     /// Secures the connections to the clusters.
     pub security: Security,
+    /// The certificate files of both sides, which the gateway reports to the clusters.
+    pub certificates: Vec<Store>,
     /// For reading the routes. It is never added to a client's call.
     pub token: ClusterToken,
     /// The gRPC port.
@@ -49,6 +51,7 @@ impl Options {
             name,
             clusters: watch::channel(clusters).1,
             security: Security::Plain,
+            certificates: Vec::new(),
             token: ClusterToken::default(),
             grpc: Port::plain(listen),
             http: None,

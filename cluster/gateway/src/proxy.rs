@@ -27,6 +27,7 @@ use crate::{
     attempt::{Failure, rejects_namespace},
     budget::Budget,
     call::Call,
+    load::Load,
     methods::Kind,
     metrics::{Counted, GatewayMetrics},
     routes::{Routes, Target},
@@ -46,7 +47,7 @@ const GRACE: Duration = Duration::from_millis(500);
 const REJECTION_DELAY: Duration = Duration::from_secs(1);
 /// How long a wait continues in a gateway that stops. By then, a busy queue's polls have their tasks.
 const DRAIN_GRACE: Duration = Duration::from_secs(1);
-/// The deadline of a history poll in a gateway that stops. The cluster responds shortly before it.
+/// The deadline of a wait for events in a gateway that stops. The cluster responds shortly before it.
 const DRAIN_POLL: Duration = Duration::from_millis(1_500);
 /// A client that has not answered pings for this long is paused or gone. The clusters cannot see that,
 /// so its polls would take tasks.
@@ -127,8 +128,10 @@ impl Proxy {
 
     async fn send(&self, call: &Call, target: Target) -> Result<Response<Body>, Failed> {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        let frontend = self.routes.borrow().spread(&target, turn);
-        let is_last_poll = call.kind == Kind::HistoryPoll && self.stopping.is_cancelled();
+        let (frontend, load) = self.routes.borrow().spread(&target, turn);
+        // A long poll says nothing about its frontend's health.
+        let in_flight = load.filter(|_| !call.kind.is_long()).map(Load::begin);
+        let is_last_poll = call.kind == Kind::Wait && self.stopping.is_cancelled();
         let ends_in_drain = call.kind.is_long() && !is_last_poll;
         let abandoned = |reason| {
             Err(Failure::Unknown(Status::unavailable(format!(
@@ -143,6 +146,9 @@ impl Proxy {
             () = self.until_drained(), if ends_in_drain => abandoned("the gateway is stopping"),
             () = until_poller_is_silent(call) => Ok(response(&())),
         };
+        if let (Ok(_), Some(in_flight)) = (&result, in_flight) {
+            in_flight.record_response();
+        }
         result.map_err(|failure| Failed { target, failure })
     }
 
@@ -217,7 +223,7 @@ impl Proxy {
                     let pause = backoff.next_pause();
                     // One repeat gets a call past a frontend that has died. A wait for events is
                     // small, and would not report its success.
-                    let is_free = !has_repeated || call.kind == Kind::HistoryPoll;
+                    let is_free = !has_repeated || call.kind == Kind::Wait;
                     let wait = async {
                         if is_free {
                             sleep(pause).await;

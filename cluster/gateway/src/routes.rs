@@ -15,6 +15,7 @@ use proto_failover::meridian::gateway::v1::NamespaceRoute;
 
 pub(crate) use self::frontends::{Contact, Frontend, Report};
 use self::names::Names;
+use crate::load::Load;
 
 /// The namespace that a call is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,10 +62,8 @@ impl Routes {
         let Some(route) = self.route(subject) else {
             // A cluster that has never responded may have the namespace. Another one would return
             // NOT_FOUND, which stops a worker for good.
-            let knows_all = (self.frontends.chunk_by(|a, b| a.listed == b.listed))
-                .all(|same| same.iter().any(|one| one.report.is_some()));
             let (frontend, report) = self.responding().next()?;
-            let is_safe = knows_all || *subject == Subject::AnyCluster;
+            let is_safe = *subject == Subject::AnyCluster || self.knows_all();
             return is_safe.then(|| Target::new(frontend, report));
         };
         let replicas = self.responding().filter(|(_, report)| {
@@ -81,27 +80,37 @@ impl Routes {
             ..Target::new(frontend, report)
         };
         // The active cluster can return with an empty database. It would reject forwarded calls.
-        let responds = self.responding().any(|(_, report)| is_active(report));
-        (best.is_active || !responds).then_some(best)
+        // While a silent frontend has the namespace, the one that responds is another pair's namesake.
+        let mut reports = self.frontends.iter().filter_map(|it| it.report.as_deref());
+        let can_serve = best.is_active
+            || reports.any(|it| is_active(it) && it.by_id.contains_key(&route.id))
+            || !self.responding().any(|(_, report)| is_active(report));
+        can_serve.then_some(best)
     }
 
-    /// Takes turns among the frontends that report the same as the target's. Two pairs can have the
-    /// same cluster names, and a frontend can be late, so an equal name is not enough.
-    pub(crate) fn spread(&self, target: &Target, turn: usize) -> Target {
+    /// Chooses among the frontends that report the same as the target's. Two pairs can have the same
+    /// cluster names, and a frontend can be late, so an equal name is not enough.
+    ///
+    /// They take turns, but one whose calls hang loses its turn.
+    pub(crate) fn spread(&self, target: &Target, turn: usize) -> (Target, Option<Arc<Load>>) {
         let digest = self.report_of(target).map(|report| report.digest);
         let equal = || {
-            self.responding()
-                .filter(|(_, it)| Some(it.digest) == digest)
+            let equal = self
+                .responding()
+                .filter(move |(_, it)| Some(it.digest) == digest);
+            equal.map(|(frontend, _)| frontend)
         };
-        let chosen = equal().nth(turn % equal().count().max(1));
-        chosen.map_or_else(
-            || target.clone(),
-            |(frontend, _)| Target {
-                address: frontend.address.clone(),
-                listed: frontend.listed.clone(),
-                ..target.clone()
-            },
-        )
+        let count = equal().count();
+        let in_turn = equal().chain(equal()).skip(turn % count.max(1)).take(count);
+        let Some(frontend) = in_turn.min_by_key(|it| it.load.rank()) else {
+            return (target.clone(), None);
+        };
+        let chosen = Target {
+            address: frontend.address.clone(),
+            listed: frontend.listed.clone(),
+            ..target.clone()
+        };
+        (chosen, Some(frontend.load.clone()))
     }
 
     /// Like [`Self::target`], for a call whose last attempt has failed at `failed`.
@@ -123,11 +132,8 @@ impl Routes {
     }
 
     fn has_missed_failover(&self, report: &Report) -> bool {
-        let others = self.frontends.iter().filter_map(|one| one.report.as_ref());
-        others.flat_map(|other| other.by_id.values()).any(|route| {
-            let own = report.by_id.get(&route.id);
-            own.is_some_and(|own| own.failover_version < route.failover_version)
-        })
+        let mut others = self.frontends.iter().filter_map(|one| one.report.as_ref());
+        others.any(|other| other.is_ahead_of(report))
     }
 
     /// Whether the namespace has failed over since `target` was chosen.

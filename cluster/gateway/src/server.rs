@@ -107,7 +107,7 @@ impl Gateway {
         };
         let router = || Services::default().into_axum_router();
         if let Some(port) = options.http {
-            let listener = bind(env, port, evicting_at(1, HTTP)).await?;
+            let listener = bind(env, port, evicting_at(4, HTTP)).await?;
             let hosts = options.http_hosts.iter().map(|host| host.as_str().into());
             let is_local = listener.address().ip().is_loopback();
             let api = HttpApi::new(
@@ -183,8 +183,14 @@ fn connect(
     let discovery = Arc::new(Discovery {
         gateway: options.name.clone(),
         token: options.token.clone(),
+        certificates: options.certificates.clone(),
         proxy: proxy.clone(),
     });
+    tasks.spawn(
+        TaskKind::Request,
+        "stop-announcement",
+        discovery.clone().announce_stop(),
+    );
     let discovering = discovery.run(options.clusters.clone(), tasks.clone());
     tasks.spawn(TaskKind::Background, "discovery", discovering);
     Ok(proxy)

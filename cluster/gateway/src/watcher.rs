@@ -57,10 +57,14 @@ impl Watcher {
         }
     }
 
-    async fn poll(&self, known_digest: Option<u64>) -> Result<GetRoutesResponse, Status> {
+    pub(crate) async fn poll(
+        &self,
+        known_digest: Option<u64>,
+    ) -> Result<GetRoutesResponse, Status> {
         let message = GetRoutesRequest {
             gateway: self.discovery.gateway.clone(),
             known_digest,
+            report: Some(self.discovery.report()),
         };
         let request =
             Request::from_parts(self.discovery.token.headers()?, Default::default(), message);

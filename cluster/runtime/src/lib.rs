@@ -3,6 +3,7 @@
 
 mod beat;
 pub mod clock;
+pub mod config_text;
 pub mod env;
 mod log_fields;
 pub mod network;

@@ -3,7 +3,9 @@
 mod addresses;
 mod memory;
 
-use std::{net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell, net::SocketAddr, path::PathBuf, process::ExitCode, sync::Arc, time::Duration,
+};
 
 use anyhow::Context;
 use certs::{ClientAuth, Identity, Pem, Protocols, Source, Store};
@@ -114,6 +116,7 @@ pub struct GatewayArgs {
 struct Certificates<'a> {
     tasks: &'a Tasks,
     metrics: &'a Metrics,
+    opened: RefCell<Vec<Store>>,
 }
 
 /// Serves until SIGINT or SIGTERM, and then drains.
@@ -126,6 +129,7 @@ pub fn gateway(args: GatewayArgs, env: Env) -> LocalBoxFuture<'static, anyhow::R
             .options(&Certificates {
                 tasks: &tasks,
                 metrics: &metrics,
+                opened: RefCell::default(),
             })
             .await?;
         let mut stop_signal = StopSignal::catch()?;
@@ -195,6 +199,7 @@ impl GatewayArgs {
                 file.display()
             );
         }
+        options.certificates = certificates.opened.take();
         Ok(options)
     }
 
@@ -230,6 +235,7 @@ impl Certificates<'_> {
         let store = Store::open(source)
             .await
             .with_context(|| format!("cannot load the TLS files for {side}"))?;
+        self.opened.borrow_mut().push(store.clone());
         let store = Arc::new(store);
         let seconds_left = self.metrics.gauges(
             "meridian_gateway_certificate_seconds_left",

@@ -18,6 +18,7 @@ pub(crate) mod memory;
 mod observing;
 mod parallelism;
 mod probe;
+mod reload;
 mod replication_pause;
 mod request_limit;
 mod roles;
@@ -171,7 +172,15 @@ impl Node {
         let listeners = serve::Listeners::bind(config, roles, &context).await?;
         let membership = context.join(config, roles, &listeners, tasks).await?;
         format_level::start(&context, &membership, tasks).await?;
-        host_files::start(config, settings_file, &context, &membership, tasks);
+        let config_file = reload::start(config, &context, tasks);
+        host_files::start(
+            config,
+            config_file,
+            settings_file,
+            &context,
+            &membership,
+            tasks,
+        );
         // Without live settings no limit can ever be set.
         if config.dynamic.is_some() {
             context.store = throttled(

@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::join_all;
 use namespaces::{Namespace, SYSTEM_NAMESPACE};
 use proto_failover::meridian::failover::v1::{
-    ClusterStatus, HostStatus, NamespaceSurvey, Readiness, ReadinessState, SurveyClusterRequest,
-    Verdict,
+    ClusterFacts, ClusterStatus, HostStatus, NamespaceSurvey, Readiness, ReadinessState,
+    SurveyClusterRequest, Verdict,
 };
 use proto_ids::ClusterName;
 use replication_peer::remotes;
@@ -53,6 +53,10 @@ pub(crate) struct Judged {
     pub verdicts: Vec<Readiness>,
     /// Whether both of its synchronous clusters report the guarantee.
     pub is_guaranteed: bool,
+    /// Whether the active cluster says that it waits for its synchronous standby.
+    pub waits_for_standby: Option<bool>,
+    /// The cluster that a peer knows to be active, if this cluster has missed that failover.
+    pub successor: Option<ClusterName>,
 }
 
 /// One cluster's response.
@@ -122,10 +126,22 @@ fn judge(deps: &FailoverDeps, namespace: Arc<Namespace>, surveyed: &[Surveyed]) 
     } else {
         verdicts.push(not_replicated(&namespace));
     }
+    let versions = surveyed
+        .iter()
+        .filter_map(|it| it.facts(&namespace)?.failover_version);
+    let later = versions
+        .max()
+        .filter(|it| namespace.failover_version.get() < *it);
+    let successor = later.map(|version| deps.cluster.clusters.cluster_of(version.into()));
+    let waits_for_standby = active
+        .first()
+        .and_then(|it| it.facts(&namespace)?.is_guaranteed);
     Judged {
+        successor: successor.filter(|it| *it != namespace.active_cluster),
         namespace,
         verdicts,
         is_guaranteed,
+        waits_for_standby,
     }
 }
 
@@ -230,6 +246,10 @@ impl Surveyed {
         let missing =
             || Status::not_found(format!("{} does not have the namespace yet", self.name));
         all.get(namespace.id.as_str()).ok_or_else(missing)
+    }
+
+    fn facts(&self, namespace: &Namespace) -> Option<&ClusterFacts> {
+        self.of(namespace).ok()?.facts.as_ref()
     }
 
     /// What this cluster has reported about the namespace, and about its replication to `other`.

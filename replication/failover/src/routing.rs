@@ -21,6 +21,7 @@ use crate::preflight::polled_queues::PolledQueues;
 const WAIT: Duration = Duration::from_secs(5);
 /// Limits the scans while a plan moves thousands of namespaces.
 const SCAN_INTERVAL: Duration = Duration::from_millis(20);
+const REPORT_BYTES_MAX: usize = 4_096;
 
 /// The gRPC service for gateways.
 pub struct Routing {
@@ -78,7 +79,8 @@ impl RoutingService for Routing {
         if !gateway::is_name(&request.gateway) {
             return Err(Status::invalid_argument("the gateway's name is not valid"));
         }
-        let _poll = self.polled.gateway_poll_started(request.gateway);
+        let report = (request.report).filter(|it| it.encoded_len() <= REPORT_BYTES_MAX);
+        let _poll = self.polled.gateway_poll_started(request.gateway, report);
         // Subscribe before the scan, so that no change falls between the two.
         let mut changes = self.registry.watch();
         let mut end = pin!(self.stopping.run_until_cancelled(sleep(WAIT)));

@@ -24,7 +24,7 @@ use crate::{
         coordinator,
         unrecorded::{self, UnrecordedDeps},
     },
-    peer, plan,
+    pair_record, peer, plan,
     preflight::{checks, facts, gather, stock_failover},
     readiness::{self, metrics::ReadinessMetrics, survey::Progress},
     retention::{self, RetentionDeps},
@@ -147,7 +147,18 @@ impl FailoverService for Failovers {
         let hosts = crate::host_files::list(self.0.records.clone(), &self.0.membership).await;
         Ok(Response::new(ListHostFilesResponse {
             hosts: hosts.map_err(unavailable)?,
+            gateways: self.0.polled_queues.gateways().await.map_err(unavailable)?,
+            pair: pair_record::read(&self.0).await.map_err(unavailable)?,
         }))
+    }
+
+    async fn record_pair(
+        &self,
+        request: Request<RecordPairRequest>,
+    ) -> Result<Response<RecordPairResponse>, Status> {
+        let actor = origin::actor(request.metadata(), request.extensions());
+        pair_record::write(&self.0, request.into_inner(), &actor).await?;
+        Ok(Response::new(RecordPairResponse {}))
     }
 
     async fn get_readiness(

@@ -7,21 +7,25 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::try_join, stream};
 use namespaces::{Namespace, Setting};
 use proto_failover::meridian::failover::v1::{
-    ClusterStatus, GetStatusResponse, Operation, Problem, ProblemKind, ServingState,
+    ClusterStatus, GetStatusResponse, NamespaceStatus, Operation, Problem, ProblemKind,
+    ReadinessState, ServingState,
 };
 use proto_ids::ClusterName;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     automatic,
     context::FailoverDeps,
+    pair_record,
     readiness::{self, TimeLimit, survey},
 };
 
+mod availability;
 mod backups;
+mod pair;
 pub(crate) mod problems;
 mod protection;
 
@@ -30,9 +34,10 @@ pub(crate) const WAIT_DEFAULT: Duration = Duration::from_millis(1_700);
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
 const CONCURRENT_READS: usize = 8;
 
-/// The newest of the operations that could be read.
+/// The operations that could be read.
 struct LastOperation {
-    operation: Option<Operation>,
+    /// The newest of each namespace, by its id.
+    operations: BTreeMap<String, Operation>,
     error: Option<String>,
 }
 
@@ -58,7 +63,12 @@ pub(crate) async fn report(
         }
         Some(automatic::status::report_with_witness(&deps.automatic(), only.clone(), limit).await)
     };
-    let (assessment, automatic, last, backups) = tokio::join!(
+    // A database that is late or fails has its own problem in the report.
+    let expected = async {
+        let reads = try_join(deps.polled_queues.gateways(), pair_record::read(deps));
+        timeout(limit, reads).await.ok()?.ok()
+    };
+    let (assessment, automatic, last, backups, expected) = tokio::join!(
         Box::pin(readiness::assess(
             deps,
             only.clone(),
@@ -66,16 +76,48 @@ pub(crate) async fn report(
         )),
         Box::pin(automatic),
         last_operation(deps, &global, limit),
-        backups::read(deps, &stored, limit)
+        backups::read(deps, &stored, limit),
+        Box::pin(expected)
     );
     let (automatic, witness) = automatic.unzip();
     let states = automatic.iter().flat_map(|report| &report.namespaces);
     let states = BTreeMap::from_iter(states.map(|state| (state.namespace.as_str(), state)));
-    let namespaces = assessment.namespaces.into_iter().map(|judged| {
-        let state = states.get(judged.namespace.name.as_str()).copied();
-        protection::of(judged, state)
-    });
     let clusters = with_own_observations(deps, assessment.clusters);
+    let namespaces = assessment.namespaces.into_iter().map(|mut judged| {
+        (judged.verdicts).retain(|verdict| verdict.state() != ReadinessState::NotReplicated);
+        let state = states.get(judged.namespace.name.as_str()).copied();
+        let operation = last.operations.get(judged.namespace.id.as_str());
+        let (availability, availability_detail) =
+            availability::of(&judged, &here, &clusters, operation);
+        NamespaceStatus {
+            availability: availability.into(),
+            availability_detail,
+            ..protection::of(judged, &here, state)
+        }
+    });
+    let namespaces = Vec::from_iter(namespaces);
+    let (mut gateways, record) = expected.unwrap_or_default();
+    let mut deviations = pair::gateway_problems(&here, &gateways, record.as_ref(), deps.now());
+    if let Some(record) = &record {
+        // The copy of a restore or a rehearsal has its own line in the status.
+        let is_copy =
+            |name: &str| (stored.iter()).any(|it| it.is_inert_copy() && it.name.as_str() == name);
+        let own = Vec::from_iter(
+            namespaces
+                .iter()
+                .filter(|it| !is_copy(&it.namespace))
+                .cloned(),
+        );
+        deviations.extend(pair::description_problems(
+            &here,
+            record,
+            &own,
+            only.is_none(),
+        ));
+    }
+    for report in gateways.iter_mut().filter_map(|it| it.report.as_mut()) {
+        report.files.clear();
+    }
     // Only automatic failover observes the links.
     let observed = automatic.iter().flat_map(|report| &report.problems);
     let links = observed
@@ -95,16 +137,19 @@ pub(crate) async fn report(
                 .iter()
                 .filter_map(|one| backups::problem(here.as_str(), one)),
         )
+        .chain(deviations)
         .collect();
     GetStatusResponse {
         cluster: here.to_string(),
         copies: backups::copies(&stored),
         backups,
-        namespaces: namespaces.collect(),
+        namespaces,
+        gateways,
         witness: witness.map(|observed| observed.status),
         problems,
         clusters,
-        last_operation: last.operation,
+        // An id begins with its operation's start time.
+        last_operation: last.operations.into_values().max_by(|a, b| a.id.cmp(&b.id)),
         operations_error: last.error.unwrap_or_default(),
     }
 }
@@ -170,17 +215,15 @@ async fn last_operation(
     let failure = pages
         .iter()
         .find_map(|page| Some(page.as_ref().err()?.to_string()));
-    // An id begins with its operation's start time.
-    let newest = pages
-        .into_iter()
-        .flatten()
-        .flatten()
-        .max_by(|a, b| a.id.cmp(&b.id));
-    LastOperation {
-        operation: newest.map(|operation| Operation {
+    let operations = pages.into_iter().flatten().flatten().map(|operation| {
+        let operation = Operation {
             preflight: None,
             ..operation
-        }),
+        };
+        (operation.namespace_id.clone(), operation)
+    });
+    LastOperation {
+        operations: operations.collect(),
         error: failure
             .or_else(|| is_late.then(|| "the database did not respond in time".to_owned())),
     }

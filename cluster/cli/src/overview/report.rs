@@ -1,6 +1,6 @@
 //! The JSON form of `meridian status`.
 
-use proto_failover::meridian::failover::v1::{self as wire, Protection};
+use proto_failover::meridian::failover::v1::{self as wire, Availability, Protection};
 use serde::Serialize;
 
 use super::backups::{Backup, NamespaceCopy};
@@ -19,6 +19,8 @@ pub(super) struct Report {
     pub is_protected: bool,
     pub clusters: Vec<Cluster>,
     pub witness: Option<Witness>,
+    /// Those of the responding cluster.
+    pub gateways: Vec<Gateway>,
     pub namespaces: Vec<Namespace>,
     pub backups: Vec<Backup>,
     pub copies: Vec<NamespaceCopy>,
@@ -50,6 +52,16 @@ struct Certificate {
 }
 
 #[derive(Serialize)]
+pub(super) struct Gateway {
+    pub name: String,
+    is_connected: bool,
+    /// Unset before 0.7.0.
+    pub release: Option<String>,
+    certificate_expiry_time: Option<String>,
+    last_seen_time: Option<String>,
+}
+
+#[derive(Serialize)]
 pub(super) struct Witness {
     pub address: String,
     pub error: Option<String>,
@@ -59,6 +71,11 @@ pub(super) struct Witness {
 pub(super) struct Namespace {
     pub namespace: String,
     pub active: String,
+    /// These two are unset before 0.7.0.
+    availability: Option<String>,
+    pub availability_detail: Option<String>,
+    #[serde(skip)]
+    pub wire_availability: Availability,
     pub configured: String,
     pub current: String,
     pub is_protected: bool,
@@ -94,6 +111,7 @@ impl From<wire::GetStatusResponse> for Report {
             is_protected: !response.namespaces.is_empty()
                 && response.namespaces.iter().all(|one| one.is_protected),
             clusters: response.clusters.into_iter().map(Cluster::from).collect(),
+            gateways: response.gateways.into_iter().map(Gateway::from).collect(),
             witness: response.witness.map(|witness| Witness {
                 address: witness.address,
                 error: sentence(&witness.error),
@@ -143,11 +161,29 @@ impl From<wire::ClusterStatus> for Cluster {
     }
 }
 
+impl From<wire::GatewayStatus> for Gateway {
+    fn from(status: wire::GatewayStatus) -> Self {
+        let expiry = (status.report.as_ref()).and_then(|it| it.certificate_expiry_time);
+        Self {
+            name: status.name,
+            is_connected: status.is_connected,
+            release: status.report.map(|it| it.release),
+            certificate_expiry_time: output::moment(expiry.as_ref()),
+            last_seen_time: output::moment(status.seen_time.as_ref()),
+        }
+    }
+}
+
 impl From<wire::NamespaceStatus> for Namespace {
     fn from(status: wire::NamespaceStatus) -> Self {
         let name = |protection: Protection| enum_name(protection.as_str_name(), "PROTECTION_");
         let automatic = status.automatic.as_ref();
         Self {
+            availability: Some(status.availability())
+                .filter(|it| *it != Availability::Unspecified)
+                .map(|it| enum_name(it.as_str_name(), "AVAILABILITY_")),
+            availability_detail: sentence(&status.availability_detail),
+            wire_availability: status.availability(),
             configured: name(status.configured()),
             current: name(status.current()),
             automatic_state: automatic

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster_runtime::terminal::counted;
-use proto_failover::meridian::failover::v1::ReadinessState;
+use proto_failover::meridian::failover::v1::{Availability, ReadinessState};
 
 use super::report::{Cluster, Event, Namespace, Report};
 use crate::output;
@@ -16,7 +16,7 @@ const SERVICE_COUNT: usize = 4;
 pub(super) fn lines(report: &Report) -> Vec<String> {
     let groups = group(&report.namespaces);
     let mut sections = vec![
-        vec![headline(report)],
+        Vec::from_iter(availability(report).into_iter().chain([headline(report)])),
         namespace_table(&groups),
         site_table(report),
         backups(report),
@@ -27,6 +27,30 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
     ];
     sections.retain(|section| !section.is_empty());
     sections.join(&String::new())
+}
+
+/// Says whether workflows run, by the namespaces that are worst off. "Protected" implies that.
+fn availability(report: &Report) -> Option<String> {
+    let worst = report
+        .namespaces
+        .iter()
+        .min_by_key(|one| one.wire_availability)?;
+    let title = match worst.wire_availability {
+        Availability::Unspecified => return None,
+        Availability::Running if report.is_protected => return None,
+        Availability::Running => {
+            return Some("RUNNING  workflows run in every namespace".to_owned());
+        }
+        Availability::Down => "DOWN",
+        Availability::Unknown => "DOWN OR CUT OFF",
+        Availability::Impaired => "IMPAIRED",
+        Availability::TakenOver => "RUNNING ALONE SINCE A TAKEOVER",
+        Availability::Alone => "RUNNING ALONE",
+    };
+    let alike = |one: &&Namespace| one.availability_detail == worst.availability_detail;
+    let affected = Vec::from_iter(report.namespaces.iter().filter(alike));
+    let detail = worst.availability_detail.as_deref().unwrap_or_default();
+    Some(format!("{title}  {}: {detail}", names(&affected)))
 }
 
 fn headline(report: &Report) -> String {
@@ -69,7 +93,9 @@ fn cells(one: &Namespace) -> Vec<String> {
     let standbys = Vec::from_iter(
         one.standbys
             .iter()
-            .filter_map(|standby| standby.to.as_deref()),
+            .filter_map(|standby| standby.to.as_deref())
+            // This cluster has missed the failover to it.
+            .filter(|standby| *standby != one.active),
     );
     let unready = one
         .standbys
@@ -142,14 +168,13 @@ fn site_table(report: &Report) -> Vec<String> {
     });
     output::table(
         &["site", "state", "hosts"],
-        clusters
-            .chain(witness)
-            .chain(gateway_rows(&report.clusters)),
+        clusters.chain(witness).chain(gateway_rows(report)),
     )
 }
 
 /// Gateways that reach the same clusters share a row.
-fn gateway_rows(clusters: &[Cluster]) -> Vec<Vec<String>> {
+fn gateway_rows(report: &Report) -> Vec<Vec<String>> {
+    let clusters = &report.clusters;
     let mut by_clusters = BTreeMap::<_, Vec<_>>::new();
     for name in BTreeSet::from_iter(clusters.iter().flat_map(|cluster| &cluster.gateways)) {
         let reached = clusters
@@ -171,7 +196,17 @@ fn gateway_rows(clusters: &[Cluster]) -> Vec<Vec<String>> {
         } else {
             format!("only to {}", reached.join(", "))
         };
-        vec![counted(names.len(), "gateway"), state, abbreviate(&names)]
+        let known = report
+            .gateways
+            .iter()
+            .filter(|it| names.contains(&it.name.as_str()));
+        let releases =
+            BTreeSet::from_iter(known.map(|it| it.release.as_deref().unwrap_or("0.6.0")));
+        let mut hosts = abbreviate(&names);
+        if !releases.is_empty() {
+            hosts += &format!("; release {}", abbreviate(&Vec::from_iter(releases)));
+        }
+        vec![counted(names.len(), "gateway"), state, hosts]
     });
     rows.collect()
 }

@@ -1,22 +1,24 @@
 //! One change of a running cluster. Each is safe to repeat.
 
-use std::{collections::HashMap, fmt};
+use std::{collections::HashMap, fmt, time::Duration};
 
 use anyhow::Context;
-use namespaces_keys::{DurabilityRequest, Policy, Setting};
+use namespaces_keys::{Backup, BackupSetting, DurabilityRequest, Policy, Setting};
+use proto_failover::meridian::backup::v1::PrepareBackupRequest;
 use proto_messages::temporal::{
     api::{
-        namespace::v1::UpdateNamespaceInfo,
+        namespace::v1::{NamespaceConfig, UpdateNamespaceInfo},
         operatorservice::v1::{AddOrUpdateRemoteClusterRequest, RemoveRemoteClusterRequest},
         replication::v1::NamespaceReplicationConfig,
         workflowservice::v1::{RegisterNamespaceRequest, UpdateNamespaceRequest},
     },
     server::api::persistence::v1::ClusterMetadata,
 };
+use proto_messages::time::duration_to_proto;
 use tonic::{Code, Status};
 
 use super::observed::Replica;
-use crate::{connect::Server, namespaces};
+use crate::{connect::Server, namespaces, output};
 
 /// For the namespaces that `meridian pair` registers.
 pub(super) const RETENTION_DAYS: u16 = 3;
@@ -66,6 +68,16 @@ pub(super) enum Change {
     Disarm {
         namespace: String,
     },
+    SetRetention {
+        namespace: String,
+        retention: Duration,
+        is_shorter: bool,
+    },
+    BackUp {
+        namespace: String,
+        backup: Backup,
+        is_shorter: bool,
+    },
 }
 
 impl Change {
@@ -91,7 +103,11 @@ impl Change {
     }
 
     pub(super) fn reduces_protection(&self) -> bool {
-        matches!(self, Self::MakeAsynchronous { .. } | Self::Disarm { .. })
+        match self {
+            Self::MakeAsynchronous { .. } | Self::Disarm { .. } => true,
+            Self::SetRetention { is_shorter, .. } | Self::BackUp { is_shorter, .. } => *is_shorter,
+            _ => false,
+        }
     }
 
     /// Whether writes depend on the standby or the witness afterwards.
@@ -176,6 +192,40 @@ impl Action {
             Change::Disarm { namespace } => {
                 set_data(server, namespace, Setting::Off.to_data()).await
             }
+            Change::SetRetention {
+                namespace,
+                retention,
+                ..
+            } => {
+                let request = UpdateNamespaceRequest {
+                    namespace,
+                    config: Some(NamespaceConfig {
+                        workflow_execution_retention_ttl: Some(duration_to_proto(retention)),
+                        ..Default::default()
+                    }),
+                    ..Default::default()
+                };
+                server.workflow().update_namespace(request).await.map(drop)
+            }
+            Change::BackUp {
+                namespace,
+                mut backup,
+                ..
+            } => {
+                let request = PrepareBackupRequest {
+                    namespace: namespace.clone(),
+                    uri: backup.uri.clone(),
+                };
+                let prepared = server.backup().prepare_backup(request).await?.into_inner();
+                for warning in &prepared.warnings {
+                    tell!("warning: {warning}");
+                }
+                // Release 0.6.0 returns no URI.
+                if !prepared.uri.is_empty() {
+                    backup.uri = prepared.uri;
+                }
+                set_data(server, namespace, BackupSetting::On(backup).to_data()).await
+            }
         }
     }
 }
@@ -205,6 +255,23 @@ impl fmt::Display for Action {
                 write!(f, "configure automatic failover of {namespace}")
             }
             Change::Disarm { namespace } => write!(f, "turn off automatic failover of {namespace}"),
+            Change::SetRetention {
+                namespace,
+                retention,
+                ..
+            } => {
+                write!(
+                    f,
+                    "keep the closed runs of {namespace} for {}",
+                    output::span(*retention)
+                )
+            }
+            Change::BackUp {
+                namespace, backup, ..
+            } => {
+                let (uri, retention) = (&backup.uri, output::span(backup.retention));
+                write!(f, "back up {namespace} to {uri} for {retention}")
+            }
         }
     }
 }

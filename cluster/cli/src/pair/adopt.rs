@@ -93,6 +93,7 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
         .with_context(|| format!("{PROFILES} is not valid TOML"))?;
     let namespace = text(&profiles, &format!("/profile/{}/namespace", master.name))?;
     let mut description = Description {
+        clients: Vec::new(),
         failover_version_increment: number(
             &master.config,
             "/clusterMetadata/failoverVersionIncrement",

@@ -10,7 +10,7 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 
 use super::{
-    adopt,
+    access, adopt,
     authorities::{Authorities, Holder, Phase},
     converge::{self, Convergence},
     description::Description,
@@ -28,9 +28,16 @@ use super::{
 /// The options of `meridian pair apply`.
 #[derive(Clone, Debug, Args)]
 pub struct ApplyArgs {
-    /// Allow removing a site, and lowering the protection of a namespace.
+    /// Allow removing a site, and lowering the protection or a retention of a namespace.
     #[arg(long)]
     pub reduce_protection: bool,
+    /// Allow taking a namespace or a role away from a client, and removing gateways that are in use.
+    #[arg(long)]
+    pub remove_access: bool,
+    /// Continue with this directory although a newer copy has been applied, because that copy is lost.
+    /// The steps that follow undo that copy's changes, including its revocations.
+    #[arg(long)]
+    pub supersede: bool,
     /// The database that pair.toml now names for this site has the site's data: it has only moved, or
     /// you are undoing a change. Can be repeated.
     #[arg(long, value_name = "SITE")]
@@ -59,8 +66,23 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
         );
         directory.state.leaving.remove(site);
     }
+    let observed = Sites::new(&before, &directory.root, operator)
+        .observe()
+        .await;
+    if args.supersede {
+        directory.state.generations.supersede(&observed);
+    }
+    directory.state.generations.check(&observed)?;
     if description != before || !directory.state.leaving.is_empty() {
-        admit(&args, &before, &description, &mut directory, &mut report).await?;
+        admit(
+            &args,
+            &before,
+            &description,
+            &observed,
+            &mut directory,
+            &mut report,
+        )
+        .await?;
     }
     revoke_dropped(&before, &description, &authorities)?;
     directory.state.description = text;
@@ -97,12 +119,12 @@ async fn admit(
     args: &ApplyArgs,
     before: &Description,
     after: &Description,
+    observed: &Observed,
     directory: &mut Directory,
     report: &mut PairReport,
 ) -> anyhow::Result<()> {
     let sites = Sites::new(before, &directory.root, &args.common.operator);
-    let observed = sites.observe().await;
-    directory.state.learn(&observed);
+    directory.state.learn(observed);
     if !directory.state.has_run {
         return Ok(());
     }
@@ -113,20 +135,24 @@ async fn admit(
         keeping_data: &args.keeps_data,
     };
     let departure = edit.departure()?;
-    edit.check_dropped_links(&observed)?;
+    edit.check_dropped_links(observed)?;
+    access::check_names(after, observed)?;
+    if !args.remove_access {
+        access::check_kept(before, after, observed)?;
+    }
     match departure {
         // This repeats in every run until the site has restarted, because a failover can make it active.
         Some(Departure::NewDatabase(site)) => {
-            let checked = edit.check_copies(site, &sites, &observed).await;
+            let checked = edit.check_copies(site, &sites, observed).await;
             checked.with_context(|| format!("{site} must not start on an empty database now (pass --keeps-data {site} if the database has its data)"))?;
-            if let Some(id) = database_id(site, &observed) {
+            if let Some(id) = database_id(site, observed) {
                 directory.state.leaving.entry(site.to_owned()).or_insert(id);
             }
         }
         Some(Departure::Removed(site)) => {
-            let checked = edit.check_copies(site, &sites, &observed).await;
+            let checked = edit.check_copies(site, &sites, observed).await;
             checked.with_context(|| format!("cannot remove {site}"))?;
-            remove(args, site, &sites, &observed, report).await?;
+            remove(args, site, &sites, observed, report).await?;
             directory.state.leaving.remove(site);
         }
         None => {}

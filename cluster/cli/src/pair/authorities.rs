@@ -234,7 +234,13 @@ impl Authorities {
 impl Holder {
     /// Lists every certificate that the pair needs.
     pub(super) fn all(description: &Description) -> Vec<Self> {
-        let mut all = vec![Self::operator(), Self::client()];
+        let mut all = vec![Self::operator()];
+        all.extend(
+            description
+                .all_clients()
+                .iter()
+                .map(|it| Self::client(&it.name)),
+        );
         all.extend(
             description
                 .sites
@@ -254,11 +260,11 @@ impl Holder {
         Self::server(CLUSTERS, OPERATOR, &[])
     }
 
-    pub(super) fn client() -> Self {
+    pub(super) fn client(name: &str) -> Self {
         Self {
             ca: CLIENTS.to_owned(),
-            name: CLIENT.to_owned(),
-            leaf: Leaf::client(CLIENT),
+            name: name.to_owned(),
+            leaf: Leaf::client(name),
         }
     }
 

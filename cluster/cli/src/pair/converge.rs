@@ -8,7 +8,7 @@ use super::{
     action::{Action, Change},
     description::{Description, Namespace, Protection},
     directory::Directory,
-    plan,
+    generation, plan,
     report::{DirectoryArgs, PairNamespace, PairReport},
     sites::Sites,
     steps::{Step, Steps},
@@ -29,7 +29,8 @@ enum Round {
     NeedsHosts(Vec<Step>, Vec<Action>),
     /// Waiting changes nothing, because the rest needs a migration, or this is a dry run.
     Stopped(Vec<Step>, Vec<Action>),
-    Judged(Vec<PairNamespace>),
+    /// With whether any gateway is connected.
+    Judged(Vec<PairNamespace>, bool),
 }
 
 impl Convergence<'_> {
@@ -63,7 +64,9 @@ impl Convergence<'_> {
                         .extend(actions.iter().map(Action::to_string));
                     return Ok(());
                 }
-                Ok(Round::Judged(all)) if may_wait && all.iter().any(|one| !one.is_protected) => {
+                Ok(Round::Judged(all, _))
+                    if may_wait && all.iter().any(|one| !one.is_protected) =>
+                {
                     waiting
                         .pause(
                             all.iter()
@@ -72,7 +75,13 @@ impl Convergence<'_> {
                         )
                         .await;
                 }
-                Ok(Round::Judged(all)) => {
+                Ok(Round::Judged(all, has_gateway)) => {
+                    // No step, because the gateways may start only with the application.
+                    if self.sites.description.gateway.is_some() && !has_gateway {
+                        let text =
+                            "no gateway is connected to the sites, so its clients reach no cluster";
+                        report.warnings.push(text.to_owned());
+                    }
                     report.namespaces = all;
                     return Ok(());
                 }
@@ -87,6 +96,7 @@ impl Convergence<'_> {
     async fn round(&self, directory: &mut Directory) -> anyhow::Result<Round> {
         let description = self.sites.description;
         let observed = self.sites.observe().await;
+        directory.state.generations.check(&observed)?;
         if directory.state.learn(&observed) {
             directory.save()?;
         }
@@ -96,10 +106,9 @@ impl Convergence<'_> {
                 .iter()
                 .find(|action| action.change.reduces_protection())
         {
-            bail!(
-                "pair.toml would {action}. Raise its protection in pair.toml, or pass --reduce-protection"
-            );
+            bail!("pair.toml would {action}. Correct pair.toml, or pass --reduce-protection");
         }
+        generation::publish(directory, &self.sites, &observed).await?;
         let steps = Steps::new(description, directory)?;
         let for_hosts = steps.outstanding(&observed);
         // Writes must not begin to wait for a standby or witness that is about to restart.
@@ -123,7 +132,8 @@ impl Convergence<'_> {
         if !migration.is_empty() || !actions.is_empty() {
             return Ok(Round::Stopped(migration, actions));
         }
-        Ok(Round::Judged(limited(self.judge()).await?))
+        let has_gateway = observed.gateways().any(|it| it.is_connected);
+        Ok(Round::Judged(limited(self.judge()).await?, has_gateway))
     }
 
     /// Returns the worse of the sites' verdicts for each described namespace.
@@ -179,7 +189,7 @@ pub(super) async fn execute(sites: &Sites<'_>, action: &Action) -> anyhow::Resul
     Ok(())
 }
 
-fn expected(description: &Description, namespace: &Namespace) -> wire::Protection {
+pub(super) fn expected(description: &Description, namespace: &Namespace) -> wire::Protection {
     match namespace.protection {
         _ if description.sites.len() == 1 => wire::Protection::None,
         Protection::Asynchronous => wire::Protection::Asynchronous,

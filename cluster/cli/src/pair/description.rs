@@ -13,11 +13,13 @@ use crate::automatic::WithoutStandby;
 
 mod backups;
 mod check;
+mod clients;
 mod database;
 mod text;
 
 pub(super) use backups::Backups;
 pub(super) use check::namespace_name;
+pub(super) use clients::Client;
 pub(super) use database::Database;
 
 pub(super) const FILE: &str = "pair.toml";
@@ -42,6 +44,8 @@ pub(super) struct Description {
     /// At least one. The balancer and the profiles use the first.
     #[serde(rename = "namespace")]
     pub namespaces: Vec<Namespace>,
+    #[serde(default, rename = "client")]
+    pub clients: Vec<Client>,
     /// One or two. The first is the master cluster.
     #[serde(rename = "site")]
     pub sites: Vec<Site>,
@@ -58,6 +62,12 @@ pub(super) struct Namespace {
     #[serde(default, deserialize_with = "whole_seconds")]
     pub min_interval: Option<Duration>,
     pub without_standby: Option<WithoutStandby>,
+    /// How long closed runs are kept. Unset, it keeps its running value.
+    #[serde(default, deserialize_with = "whole_seconds")]
+    pub retention: Option<Duration>,
+    /// How far back its backup can restore. Unset, a backup stays as it is.
+    #[serde(default, deserialize_with = "whole_seconds")]
+    pub backup_retention: Option<Duration>,
 }
 
 /// From weakest to strongest, in the words of `meridian status`.
@@ -197,6 +207,8 @@ impl Namespace {
             protection,
             min_interval: None,
             without_standby: None,
+            retention: None,
+            backup_retention: None,
         }
     }
 }
@@ -259,7 +271,7 @@ pub(super) fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-/// A policy stores only whole seconds, so any other value would never match it.
+/// A cluster stores only whole seconds, so any other value would never match.
 fn whole_seconds<'de, D: Deserializer<'de>>(text: D) -> Result<Option<Duration>, D::Error> {
     let duration =
         proto_ids::duration_argument(&String::deserialize(text)?).map_err(Error::custom)?;

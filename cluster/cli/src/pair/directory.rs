@@ -18,6 +18,7 @@ use super::{
     description::{self, Description},
     disk,
     files::Files,
+    generation::Generations,
     observed::Observed,
 };
 
@@ -43,6 +44,9 @@ pub(super) struct State {
     pub has_run: bool,
     /// The sites whose files name a new database, with the id of the database that each leaves.
     pub leaving: BTreeMap<String, String>,
+    /// Empty until a cluster has responded to release 0.7.0 or later.
+    #[serde(default)]
+    pub generations: Generations,
     /// The writes in progress. `None` deletes the file.
     unfinished: BTreeMap<String, Option<String>>,
 }

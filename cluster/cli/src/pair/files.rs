@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    authorities::{
-        Authorities, CLIENT, CLIENTS, CLUSTERS, Credentials, GATEWAY, Holder, Trust, WITNESS,
-    },
+    authorities::{Authorities, CLIENTS, CLUSTERS, Credentials, GATEWAY, Holder, Trust, WITNESS},
     description::{Description, Site, Temporal},
     disk,
     render::{self, SETTINGS_HEADER, Values},
@@ -18,6 +16,8 @@ const SERVER: &str = include_str!("templates/meridian.yaml");
 const VALUES: &str = include_str!("templates/values.yaml");
 const AUTHORIZATION: &str = include_str!("templates/authorization.yaml");
 const GATEWAY_VALUES: &str = include_str!("templates/gateway-values.yaml");
+const CLIENT_RULE: &str =
+    r#"- { name: "CN=@client@", issuer: "@client_ca@", permissions: [@permissions@] }"#;
 const GATEWAY_RULE: &str =
     r#"- { name: "CN=gateway", issuer: "@cluster_ca@", permissions: ["temporal-system:gateway"] }"#;
 const PROFILE: &str = include_str!("templates/profile.toml");
@@ -45,7 +45,12 @@ pub(super) fn generate(
     authorities: &Authorities,
 ) -> anyhow::Result<Files> {
     let operator = authorities.credentials(&Holder::operator())?;
-    let client = authorities.credentials(&Holder::client())?;
+    // In a new pair, these create the CAs.
+    let mut clients = Vec::new();
+    for client in description.all_clients() {
+        let own = authorities.credentials(&Holder::client(&client.name))?;
+        clients.push((client.folder(), own));
+    }
     let mut generator = Generator {
         description,
         authorities,
@@ -54,7 +59,9 @@ pub(super) fn generate(
         files: Files::new(),
     };
     generator.add_credentials(OPERATOR, &operator);
-    generator.add_credentials(CLIENT, &client);
+    for (folder, own) in &clients {
+        generator.add_credentials(folder, own);
+    }
     generator.add_profiles(&operator);
     for site in &description.sites {
         let own = authorities.credentials(&Holder::site(description, site))?;
@@ -193,8 +200,9 @@ impl Generator<'_> {
     /// `ca.pem` verifies the servers, so a client too gets the clusters' CA.
     fn add_credentials(&mut self, folder: &str, own: &Credentials) {
         self.add(folder, "ca.pem", self.clusters.certificates.clone());
-        self.add(folder, &format!("{folder}.pem"), own.certificate.clone());
-        self.add(folder, &format!("{folder}.key"), own.key.clone());
+        let name = folder.rsplit('/').next().unwrap_or(folder);
+        self.add(folder, &format!("{name}.pem"), own.certificate.clone());
+        self.add(folder, &format!("{name}.key"), own.key.clone());
     }
 
     fn add_service(&mut self, folder: &str, script: String) {
@@ -221,6 +229,13 @@ impl Generator<'_> {
         let mut values = Values::of_site(self.description, site)
             .with("cluster_ca", &self.clusters.subject_pattern)
             .with("client_ca", &self.clients.subject_pattern);
+        let rules = self.description.all_clients().into_iter().map(|client| {
+            let values = (values.clone().with("client", &client.name))
+                .with("permissions", client.permissions());
+            values.fill(CLIENT_RULE)
+        });
+        let rules = String::from_iter(rules);
+        values = values.with("client_rules", rules.trim_end());
         if self.description.gateway.is_some() {
             let rule = values.fill(GATEWAY_RULE);
             let section = values.fill(GATEWAY_VALUES);

@@ -148,6 +148,7 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         Protection::Asynchronous
     };
     let description = Description {
+        clients: Vec::new(),
         failover_version_increment: FAILOVER_VERSION_INCREMENT,
         witness: args.witness.clone(),
         etcd: Vec::new(),

@@ -1,10 +1,10 @@
 //! What the running clusters and the witness have reported, as plain data.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use certs::Served;
-use namespaces_keys::Setting;
-use proto_failover::meridian::failover::v1::HostFiles;
+use namespaces_keys::{Backup, Setting};
+use proto_failover::meridian::failover::v1::{GatewayStatus, HostFiles, PairRecord};
 use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
 
 use super::description::Protection;
@@ -29,6 +29,8 @@ pub(super) struct Cluster {
     pub replicas: BTreeMap<String, Replica>,
     /// `None` before release 0.6.0.
     pub hosts: Option<Vec<HostFiles>>,
+    pub gateways: Vec<GatewayStatus>,
+    pub pair: Option<PairRecord>,
 }
 
 /// One cluster's record of a namespace.
@@ -42,6 +44,8 @@ pub(super) struct Replica {
     /// The two clusters of a synchronous namespace, and otherwise empty.
     pub synchronous: Vec<String>,
     pub automatic: Setting,
+    pub retention: Duration,
+    pub backup: Option<Backup>,
 }
 
 impl Observed {
@@ -70,6 +74,11 @@ impl Observed {
             .into_iter()
             .filter_map(|name| self.namespace(name))
             .collect()
+    }
+
+    /// A gateway appears once for each site that knows it.
+    pub(super) fn gateways(&self) -> impl Iterator<Item = &GatewayStatus> {
+        self.clusters.values().flat_map(|cluster| &cluster.gateways)
     }
 
     pub(super) fn error(&self, name: &str) -> &str {

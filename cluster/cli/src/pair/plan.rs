@@ -4,11 +4,11 @@
 //! can never undo one.
 
 use anyhow::ensure;
-use namespaces_keys::{Policy, Setting};
+use namespaces_keys::{Backup, Policy, Setting};
 
 use super::{
     action::{Action, Change, RETENTION_DAYS, is_current},
-    description::{Description, Namespace, Protection},
+    description::{Backups, Description, Namespace, Protection},
     observed::{Observed, Replica},
 };
 use crate::automatic::WithoutStandby;
@@ -49,15 +49,19 @@ pub(super) fn actions(
     {
         actions.extend(removal(&temporal.name, observed));
     }
-    for (wanted, namespace) in managed {
+    for (wanted, namespace) in &managed {
         if let Some(standby) = description.peer_of(&namespace.active) {
-            let changes = protect(&namespace, wanted, &standby.name);
+            let changes = protect(namespace, wanted, &standby.name);
             actions.extend(
                 changes
                     .into_iter()
                     .map(|change| change.at(&namespace.active)),
             );
         }
+    }
+    for (wanted, namespace) in &managed {
+        let changes = retain(namespace, wanted, description.backups.as_ref());
+        actions.extend(changes.map(|change| change.at(&namespace.active)));
     }
     Ok(actions)
 }
@@ -160,7 +164,8 @@ fn replicate(
         let change = Change::Register {
             namespace: wanted.name.clone(),
             clusters: sites.collect(),
-            retention_days: RETENTION_DAYS,
+            // A later action sets a described retention, which must never count as shorter.
+            retention_days: wanted.retention.map_or(RETENTION_DAYS, |_| 1),
         };
         actions.push(change.at(master));
         return Replica {
@@ -205,6 +210,35 @@ fn protect(replica: &Replica, described: &Namespace, standby: &str) -> Vec<Chang
         changes.push(Change::Arm { namespace, policy });
     }
     changes
+}
+
+/// Returns the changes of the namespace's retention and backup. A running backup keeps its URI.
+fn retain(
+    replica: &Replica,
+    described: &Namespace,
+    backups: Option<&Backups>,
+) -> impl Iterator<Item = Change> + use<> {
+    let retention = described.retention.filter(|it| *it != replica.retention);
+    let retention = retention.map(|retention| Change::SetRetention {
+        namespace: replica.name.clone(),
+        retention,
+        is_shorter: retention < replica.retention,
+    });
+    let running = replica.backup.as_ref();
+    let wanted =
+        (described.backup_retention).filter(|it| Some(*it) != running.map(|it| it.retention));
+    let backup = wanted.zip(backups).map(|(retention, backups)| {
+        let own = || format!("{}/{}", backups.storage.trim_end_matches('/'), replica.name);
+        Change::BackUp {
+            namespace: replica.name.clone(),
+            backup: Backup {
+                uri: running.map_or_else(own, |it| it.uri.clone()),
+                retention,
+            },
+            is_shorter: running.is_some_and(|it| retention < it.retention),
+        }
+    });
+    retention.into_iter().chain(backup)
 }
 
 /// A suspension stays, and so do the options that the description omits.

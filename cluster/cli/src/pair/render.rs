@@ -20,10 +20,6 @@ pub(super) struct Values(BTreeMap<&'static str, String>);
 
 impl Values {
     pub(super) fn of_site(description: &Description, site: &Site) -> Self {
-        let permissions = description
-            .namespaces
-            .iter()
-            .map(|one| format!("\"{}:write\"", one.name));
         // A balancer reads the health checks, and a site with several frontends has its own.
         let is_checked = description.balancer.is_some() || !site.hosts.is_empty();
         Self::default()
@@ -33,7 +29,6 @@ impl Values {
             .with("version", site.initial_failover_version)
             .with("increment", description.failover_version_increment)
             .with("namespace", description.first_namespace())
-            .with("client_permissions", Vec::from_iter(permissions).join(", "))
             .with("frontends", json!(frontends(description)))
             .with("shards", site.shards)
             .with("sql", datastore(description, &site.database))

@@ -51,6 +51,8 @@ pub(super) struct PairReport {
     pub next_command: Option<String>,
     /// Empty until no action and no step for a host remains.
     pub namespaces: Vec<PairNamespace>,
+    /// They do not change the exit code.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -147,6 +149,7 @@ impl PairReport {
                 .map(|action| format!("{prefix} {action}")),
         );
         lines.extend(self.namespaces.iter().map(PairNamespace::line));
+        lines.extend(self.warnings.iter().map(|text| format!("warning: {text}")));
         if let Some(command) = &self.next_command {
             lines.push(
                 if self.dry_run {

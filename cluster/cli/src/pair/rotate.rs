@@ -14,7 +14,7 @@ use super::{
     authorities::{Authorities, Holder, Phase, WITNESS},
     description::Description,
     directory::Directory,
-    files,
+    files, generation,
     report::{DirectoryArgs, PairReport},
     sites::Sites,
     steps::{Step, Steps},
@@ -27,11 +27,11 @@ pub struct RotateArgs {
     /// Begin to replace the CAs. During a replacement, print the steps of its current phase.
     #[arg(long, group = "job")]
     pub ca: bool,
-    /// Begin the next phase of the replacement. You confirm that all clients, workers and gateways use the
-    /// files of the current one; the command checks the clusters and the witness itself.
+    /// Begin the next phase of the replacement. You confirm that all clients and workers use the
+    /// files of the current one; the command checks the clusters, the witness and the connected gateways.
     #[arg(long, group = "job")]
     pub clients_updated: bool,
-    /// Revoke and replace only the certificate of this site, or of client, gateway, operator or witness.
+    /// Revoke and replace only the certificate of this site or client, or of gateway, operator or witness.
     /// Its calls fail from when a cluster has the new revocation list until it has the new certificate.
     #[arg(long, value_name = "HOLDER", group = "job")]
     pub revoke: Option<String>,
@@ -50,6 +50,8 @@ struct Rotation<'a> {
 
 pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
     let mut rotation = Rotation::open(&args.common)?;
+    let observed = rotation.sites().observe().await;
+    rotation.directory.state.generations.check(&observed)?;
     // This finishes the work of a command that was killed after it had changed a CA.
     rotation.write_files()?;
     let holders = Holder::all(&rotation.description);
@@ -78,7 +80,7 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
             .find(|holder| holder.name == *name && name != "internode");
         let holder = holder.with_context(|| {
             format!(
-                "this pair has no certificate of {name}; name a site, client, gateway, operator or witness"
+                "this pair has no certificate of {name}; name a site, a client, gateway, operator or witness"
             )
         })?;
         rotation.authorities.revoke(holder)?;
@@ -88,7 +90,13 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
             .try_for_each(|holder| rotation.authorities.renew(holder))?;
     }
     rotation.write_files()?;
-    let observed = rotation.sites().observe().await;
+    let sites = Sites::new(
+        &rotation.description,
+        &rotation.directory.root,
+        &args.common.operator,
+    );
+    let observed = sites.observe().await;
+    generation::publish(&mut rotation.directory, &sites, &observed).await?;
     let steps = rotation.steps()?.outstanding(&observed);
     rotation.conclude(steps, args.revoke.as_deref())
 }

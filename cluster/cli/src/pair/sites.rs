@@ -10,12 +10,13 @@ use anyhow::{Context, ensure};
 use certs::{Served, ServerVerifier, Source, Store};
 use cluster_cli_connection::{TlsFiles, Unreachable};
 use futures::future::join_all;
-use namespaces_keys::{Setting, SyncPair};
+use namespaces_keys::{BackupSetting, Setting, SyncPair};
 use proto_failover::meridian::failover::v1::{
     GetStatusRequest, ListHostFilesRequest, NamespaceStatus,
 };
-use proto_messages::temporal::api::{
-    enums::v1::NamespaceState, workflowservice::v1::DescribeNamespaceResponse,
+use proto_messages::{
+    temporal::api::{enums::v1::NamespaceState, workflowservice::v1::DescribeNamespaceResponse},
+    time::duration_from_proto,
 };
 use proto_replication::meridian::replication::v1::CompareRunsRequest;
 use tokio::net::TcpStream;
@@ -151,19 +152,20 @@ impl<'a> Sites<'a> {
             .filter(|one| one.lists(name))
             .map(|one| (one.name.clone(), one))
             .collect();
-        cluster.hosts = match server
+        match server
             .failover()
             .list_host_files(ListHostFilesRequest {})
             .await
         {
-            Err(status) if status.code() == Code::Unimplemented => None,
-            listed => Some(
-                listed
-                    .with_context(|| server.cannot("list the hosts"))?
-                    .into_inner()
-                    .hosts,
-            ),
-        };
+            Err(status) if status.code() == Code::Unimplemented => {}
+            listed => {
+                let listed = listed.with_context(|| server.cannot("list the hosts"))?;
+                let listed = listed.into_inner();
+                cluster.hosts = Some(listed.hosts);
+                cluster.gateways = listed.gateways;
+                cluster.pair = listed.pair;
+            }
+        }
         Ok(cluster)
     }
 
@@ -215,6 +217,16 @@ fn replica(described: DescribeNamespaceResponse) -> Option<Replica> {
     Some(Replica {
         synchronous: synchronous.map(str::to_owned).collect(),
         automatic: Setting::read(&info.data).unwrap_or_default(),
+        retention: duration_from_proto(
+            (described
+                .config
+                .and_then(|it| it.workflow_execution_retention_ttl))
+            .as_ref(),
+        ),
+        backup: match BackupSetting::read(&info.data) {
+            Ok(BackupSetting::On(backup)) => Some(backup),
+            _ => None,
+        },
         name: info.name,
         id: info.id,
         active: replication.active_cluster_name,

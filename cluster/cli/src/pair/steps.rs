@@ -1,8 +1,10 @@
 //! Finds what the operator must copy, start or restart, and where. Pure.
 //!
-//! The steps for sites and for the witness compare what they have loaded with the pair's files, so
+//! The steps for sites, gateways and the witness compare what they have loaded with the pair's files, so
 //! they disappear when they are done. The other holders cannot be observed, so only the command that
 //! changes their files prints their steps.
+
+mod loaded;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,21 +13,19 @@ use std::{
 
 use certs::{Peer, Served};
 use cluster_runtime::terminal::shell_word;
-use proto_failover::meridian::failover::v1::HostFiles;
+use proto_failover::meridian::failover::v1::{GatewayStatus, HostFiles};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::Serialize;
 
 use super::{
-    authorities::{CLIENT, GATEWAY, WITNESS, lineage},
-    description::{Description, Service, Site, host_of},
+    authorities::{CLIENT, CLIENTS, GATEWAY, WITNESS, lineage},
+    description::{Client, Description, Service, Site, host_of},
     directory::{Directory, FileChange},
     files::{BALANCER, Files, PROFILES, TEMPORAL},
     observed::{Cluster, Observed},
     plan,
 };
 use crate::certificates::OPERATOR;
-
-const CONFIGURATION: &str = "meridian.yaml";
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Step {
@@ -93,7 +93,34 @@ impl<'a> Steps<'a> {
                     .map(|text| Step::new(&site.name, text)),
             );
         }
+        steps.extend(
+            self.for_gateways(observed)
+                .map(|text| Step::new(GATEWAY, text)),
+        );
         steps
+    }
+
+    /// Gateways before release 0.7.0 report no files, and a stopped one reads them when it starts.
+    fn for_gateways(&self, observed: &Observed) -> Option<String> {
+        self.description.gateway.as_ref()?;
+        // With Helm, each release has the same secrets for them.
+        let (folder, copy) = if self.description.helm {
+            let text = "apply the secrets of their site".to_owned();
+            (self.description.master().name.as_str(), text)
+        } else {
+            let text = format!(
+                "copy {} to them; no restart is needed",
+                self.directory.shown(GATEWAY)
+            );
+            (GATEWAY, text)
+        };
+        let is_behind = |gateway: &&GatewayStatus| {
+            let files = gateway.report.as_ref().map_or(&[][..], |it| &it.files);
+            gateway.is_connected && self.need_for_files(folder, files) == Some(Need::Copy)
+        };
+        let names = BTreeSet::from_iter(observed.gateways().filter(is_behind).map(|it| &*it.name));
+        let names = Vec::from_iter(names).join(", ");
+        (!names.is_empty()).then(|| format!("{names} still use older files: {copy}"))
     }
 
     /// Returns the steps for changed files that no host reports.
@@ -106,26 +133,25 @@ impl<'a> Steps<'a> {
 
     /// Returns the steps for the holders that only call the clusters, in a phase of a CA's replacement.
     pub(super) fn for_callers(&self) -> Vec<Step> {
-        self.for_changed(
-            [
-                "client/ca.pem",
-                "gateway/ca.pem",
-                "operator/ca.pem",
-                "temporal/ca.pem",
-            ]
-            .into_iter(),
-        )
+        let clients = self.description.all_clients();
+        let clients = clients.iter().map(Client::folder);
+        let folders = clients.chain([GATEWAY, OPERATOR, TEMPORAL].map(str::to_owned));
+        let paths = Vec::from_iter(folders.map(|folder| format!("{folder}/ca.pem")));
+        self.for_changed(paths.iter().map(String::as_str))
     }
 
     fn for_changed<'p>(&self, paths: impl Iterator<Item = &'p str>) -> Vec<Step> {
         let mut texts = BTreeMap::new();
         for changed in paths.filter(|path| self.files.contains_key(*path)) {
-            let (target, file) = changed.split_once('/').unwrap_or((changed, ""));
+            let (target, file) = changed.rsplit_once('/').unwrap_or((changed, ""));
             let path = self.directory.shown(target);
             let text = match (target, file) {
                 (CLIENT, _) => format!(
                     "give {path} to all clients and workers, and restart those that do not reload it"
                 ),
+                _ if target.starts_with(&format!("{CLIENTS}/")) => {
+                    format!("give {path} to that client, and restart it if it does not reload it")
+                }
                 (OPERATOR, _) => format!(
                     "replace any copies of {path} and {}, also in browsers",
                     self.directory.shown(PROFILES)
@@ -271,7 +297,10 @@ impl<'a> Steps<'a> {
                 }
                 None if !site.hosts.is_empty() && is_loopback(host) => Some(Need::Restart),
                 None if !site.hosts.is_empty() => Some(Need::Stop),
-                _ => self.need_for_files(site, host),
+                _ => {
+                    let files = host.loaded.as_ref().map_or(&[][..], |it| &it.files);
+                    self.need_for_files(&site.name, files)
+                }
             };
             if let Some(need) = need {
                 needs
@@ -290,65 +319,6 @@ impl<'a> Steps<'a> {
             needs.insert(Need::Report, vec![site.address.clone()]);
         }
         needs
-    }
-
-    fn need_for_files(&self, site: &Site, host: &HostFiles) -> Option<Need> {
-        let expected = self.digests(site);
-        let mut is_recognized = false;
-        let mut need = None;
-        for file in host.loaded.iter().flat_map(|loaded| &loaded.files) {
-            // Any other file outside the site's folder is the operator's, whatever its name.
-            let last = file.path.rsplit('/').next().unwrap_or_default();
-            let name = if self.description.helm || last == CONFIGURATION {
-                last
-            } else {
-                &file.path
-            };
-            let Some(digests) = expected.get(name) else {
-                continue;
-            };
-            is_recognized = true;
-            if !digests.contains(&file.digest) {
-                need = need.max(Some(if name == CONFIGURATION {
-                    Need::Restart
-                } else {
-                    Need::Copy
-                }));
-            }
-        }
-        if is_recognized {
-            need
-        } else {
-            Some(Need::Report)
-        }
-    }
-
-    /// Returns the digests of a site's files by name. The secrets of a Helm release share names.
-    fn digests(&self, site: &Site) -> BTreeMap<String, BTreeSet<String>> {
-        let mut digests = BTreeMap::<_, BTreeSet<_>>::new();
-        let mut add = |name: &str, text: &str| {
-            digests
-                .entry(name.to_owned())
-                .or_default()
-                .insert(certs::digest(text.as_bytes()));
-        };
-        for (path, text) in &self.files {
-            match path.strip_prefix(&format!("{}/", site.name)) {
-                Some("secrets.json") => {
-                    let list: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
-                    let secrets = list["items"].as_array().into_iter().flatten();
-                    for (name, text) in secrets
-                        .filter_map(|secret| secret["stringData"].as_object())
-                        .flatten()
-                    {
-                        add(name, text.as_str().unwrap_or_default());
-                    }
-                }
-                Some(name) => add(name, text),
-                None => {}
-            }
-        }
-        digests
     }
 
     fn explain(&self, site: &Site, need: &Need, hosts: &str, observed: &Observed) -> String {

@@ -70,14 +70,25 @@ fn count<'a>(rows: &[Row<'a>], holds: impl Fn(&Replica<'a>) -> bool) -> usize {
 fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
     let replicated = count(rows, |replica| !replica.cluster.is_empty());
     let stranded = count(rows, Replica::is_stranded);
-    let (tone, text) = protection::headline(&snapshot.status.namespaces);
+    let (tone, protection) = protection::headline(&snapshot.status.namespaces);
+    let (tone, text, lead) = match protection::availability(&snapshot.status.namespaces) {
+        Some((tone, title, reason)) => (
+            tone,
+            title.to_owned(),
+            Some(format!("{reason} {protection}.")),
+        ),
+        None => (tone, protection, None),
+    };
     let title = html! { span.headline.(tone.class()) { (tone.icon()) (text) } };
     let actions = html! {
         @if 0 < replicated && stranded == 0 && !visit.is_read_only() {
             a.button href=(url::page("/plans/new", &[])) { "Move namespaces here" }
         }
     };
-    widgets::heading(&[], title, actions)
+    html! {
+        (widgets::heading(&[], title, actions))
+        @if let Some(lead) = lead { p.lead { (lead) } }
+    }
 }
 
 fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {

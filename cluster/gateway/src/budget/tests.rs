@@ -80,3 +80,10 @@ fn unread_responses_count_only_against_their_connection() {
     assert_eq!(unread.len(), 50);
     assert!(slow.for_response(100).is_some() && other.for_response(8 * MIB).is_some());
 }
+
+#[test]
+fn idle_connections_leave_room_for_calls() {
+    let budget = Budget::new(LIMIT);
+    let idle = Vec::from_iter((0..16_000).map(|_| Arc::new(budget.client())));
+    assert!(call(&idle[0], &NamespaceAccount::default(), 4 * MIB).is_ok());
+}

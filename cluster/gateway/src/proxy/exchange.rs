@@ -56,10 +56,9 @@ impl Proxy {
         frontend: &Target,
         limit: Option<Duration>,
     ) -> Result<Response<Body>, Failure> {
-        // As at a frontend, a client that does not read its pages waits for the next ones.
-        let unread = match &call.connection {
+        let _turn = match &call.connection {
             Some(connection) if call.method.has_pages && call.kind == Kind::Repeatable => {
-                connection.turn_to_read().await
+                call.tenant.turn_to_read(connection.peer()).await
             }
             _ => None,
         };
@@ -74,6 +73,13 @@ impl Proxy {
             if let Some(memory) = reserved.take().or_else(|| call.memory.for_response(bytes)) {
                 break (incoming, memory);
             }
+            if call.method.is_read && self.budget.limit() < bytes {
+                self.metrics.memory_limit.inc();
+                let text = format!(
+                    "the response of {bytes} bytes exceeds the gateway's --max-call-memory-mib"
+                );
+                return Ok(Status::resource_exhausted(text).into_http());
+            }
             if !call.method.is_read {
                 let memory = Box::pin(room(call, bytes, Instant::now() + KEEP_RESPONSE)).await;
                 let text =
@@ -87,11 +93,7 @@ impl Proxy {
                 return Ok(self.refusal(Exhausted::Connection).into_http());
             }
         };
-        let mut response = incoming.finish(&frontend.address, memory).await?;
-        if let Some(unread) = unread {
-            response.extensions_mut().insert(unread);
-        }
-        Ok(response)
+        incoming.finish(&frontend.address, memory).await
     }
 }
 

@@ -7,6 +7,7 @@ use proto_failover::meridian::gateway::v1::{ClusterRoutes, NamespaceRoute};
 use proto_ids::maps::HashMap;
 
 use super::Routes;
+use crate::load::Load;
 
 /// One address of a configured `host:port`.
 pub(crate) struct Frontend {
@@ -14,6 +15,7 @@ pub(crate) struct Frontend {
     pub address: Address,
     pub contact: Contact,
     pub report: Option<Arc<Report>>,
+    pub(super) load: Arc<Load>,
 }
 
 /// The result of the last request for a frontend's routes.
@@ -24,7 +26,7 @@ pub(crate) enum Contact {
     Down {
         cause: String,
     },
-    /// Its name no longer has this address. Its report stays until a successor has one.
+    /// It has left the list, or its name has other addresses. Only its report is still used.
     Replaced,
 }
 
@@ -36,6 +38,23 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    /// Two pairs can have the same cluster names, and all clusters have the system namespace.
+    fn is_of_cluster_of(&self, other: &Self) -> bool {
+        let mut own = self
+            .by_id
+            .values()
+            .filter(|it| it.name != "temporal-system");
+        self.cluster == other.cluster && own.any(|it| other.by_id.contains_key(&it.id))
+    }
+
+    /// Whether it knows of a failover that `other` has missed.
+    pub(super) fn is_ahead_of(&self, other: &Self) -> bool {
+        self.by_id.values().any(|route| {
+            let theirs = other.by_id.get(&route.id);
+            theirs.is_some_and(|theirs| theirs.failover_version < route.failover_version)
+        })
+    }
+
     pub(crate) fn new(digest: u64, routes: ClusterRoutes) -> Self {
         let namespaces = routes.namespaces.into_iter();
         Self {
@@ -58,32 +77,26 @@ impl Routes {
         let before = summary(&self.frontends);
         let mut old = std::mem::take(&mut self.frontends);
         for (listed, addresses) in wanted {
-            let mut same = Vec::from_iter(old.extract_if(.., |it| it.listed == *listed));
             for address in addresses {
-                match same.iter_mut().find(|it| it.address == *address) {
-                    Some(known) if known.contact == Contact::Replaced => {
-                        known.contact = Contact::Pending;
-                    }
-                    Some(_) => {}
-                    None => same.push(Frontend {
-                        listed: listed.clone(),
-                        address: address.clone(),
-                        contact: Contact::Pending,
-                        report: None,
-                    }),
+                // One address can have two spellings.
+                if self.frontends.iter().any(|it| it.address == *address) {
+                    continue;
                 }
-            }
-            // The old addresses serve until the new ones have been tried.
-            if same.iter().all(|it| it.contact != Contact::Pending) {
-                for gone in same
-                    .iter_mut()
-                    .filter(|it| !addresses.contains(&it.address))
-                {
-                    gone.contact = Contact::Replaced;
+                let known = old.extract_if(.., |it| it.address == *address).next();
+                let mut frontend = known.unwrap_or_else(|| Frontend::new(listed, address));
+                frontend.listed = listed.clone();
+                if frontend.contact == Contact::Replaced {
+                    frontend.contact = Contact::Pending;
                 }
+                self.frontends.push(frontend);
             }
-            self.frontends.extend(same);
         }
+        // The old addresses serve until the new ones have been tried.
+        if self.has_tried_all() {
+            old.iter_mut()
+                .for_each(|gone| gone.contact = Contact::Replaced);
+        }
+        self.frontends.extend(old);
         self.drop_replaced();
         let has_changed = summary(&self.frontends) != before;
         if has_changed {
@@ -103,11 +116,18 @@ impl Routes {
             || frontend.contact == Contact::Pending;
         frontend.contact = contact;
         if let Some(report) = report.map(Arc::new) {
-            frontend.report = Some(report.clone());
+            let earlier = frontend.report.replace(report.clone());
             // A dead frontend would otherwise list its cluster's deleted namespaces for ever.
-            let listed = frontend.listed.clone();
-            for other in self.frontends.iter_mut().filter(|it| it.listed == listed) {
-                if other.contact != Contact::Up && other.is_of(&report) {
+            let is_outdated = |other: &mut Arc<Report>| {
+                other.is_of_cluster_of(earlier.as_ref().unwrap_or(&report))
+                    && !other.is_ahead_of(&report)
+            };
+            for other in self
+                .frontends
+                .iter_mut()
+                .filter(|it| it.contact != Contact::Up)
+            {
+                if other.report.take_if(is_outdated).is_some() {
                     other.report = Some(report.clone());
                 }
             }
@@ -117,24 +137,47 @@ impl Routes {
         }
     }
 
-    fn drop_replaced(&mut self) {
-        let is_needed = |old: &Frontend| {
-            let mut current = self
-                .frontends
+    /// Whether each configured `host:port` has responded at some time.
+    pub(super) fn knows_all(&self) -> bool {
+        let listed = || {
+            self.frontends
                 .iter()
-                .filter(|it| it.contact != Contact::Replaced);
-            let has_successor =
-                |report| current.any(|it| it.listed == old.listed && it.is_of(report));
-            old.contact != Contact::Replaced || !old.report.as_deref().is_none_or(has_successor)
+                .filter(|it| it.contact != Contact::Replaced)
         };
-        let mut needed = Vec::from_iter(self.frontends.iter().map(is_needed)).into_iter();
-        self.frontends.retain(|_| needed.next() == Some(true));
+        listed().all(|one| listed().any(|it| it.listed == one.listed && it.report.is_some()))
+    }
+
+    /// A replaced frontend's report stays while it may be the only one of its cluster, or the only
+    /// one that knows of a failover.
+    fn drop_replaced(&mut self) {
+        let listed = || {
+            self.frontends
+                .iter()
+                .filter(|it| it.contact != Contact::Replaced)
+        };
+        let reports = || listed().filter_map(|it| it.report.as_deref());
+        let is_needed = |old: &Report| {
+            let has_successor =
+                reports().any(|it| it.is_of_cluster_of(old) && !old.is_ahead_of(it));
+            !has_successor && (!self.knows_all() || reports().any(|it| old.is_ahead_of(it)))
+        };
+        let is_kept = |it: &Frontend| {
+            it.contact != Contact::Replaced || it.report.as_deref().is_some_and(is_needed)
+        };
+        let mut kept = Vec::from_iter(self.frontends.iter().map(is_kept)).into_iter();
+        self.frontends.retain(|_| kept.next() == Some(true));
     }
 }
 
 impl Frontend {
-    fn is_of(&self, report: &Report) -> bool {
-        (self.report.as_ref()).is_some_and(|own| own.cluster == report.cluster)
+    fn new(listed: &Arc<str>, address: &Address) -> Self {
+        Self {
+            listed: listed.clone(),
+            address: address.clone(),
+            contact: Contact::Pending,
+            report: None,
+            load: Arc::default(),
+        }
     }
 }
 
@@ -147,7 +190,7 @@ impl fmt::Display for Frontend {
             Contact::Pending => "connecting",
             Contact::Up => "up",
             Contact::Down { cause } => cause,
-            Contact::Replaced => "its name no longer has this address",
+            Contact::Replaced => "no longer listed",
         };
         write!(f, "{}: {state}", self.address)
     }

@@ -3,9 +3,10 @@
 //! Calls that moved to the other namespace would not find their workflows, and would start them
 //! again. So a choice outlasts an outage, and ends only when its namespace is known to be deleted.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
-use proto_ids::maps::HashMap;
+use cluster_rpc::channel::Address;
+use proto_ids::maps::{HashMap, HashSet};
 
 use super::{Contact, Frontend, Routes};
 
@@ -20,8 +21,8 @@ pub(super) struct Names {
 
 struct Choice {
     id: String,
-    /// The configured addresses that have ever reported it.
-    holders: BTreeSet<Arc<str>>,
+    /// The frontends that have ever reported it.
+    holders: HashSet<Address>,
 }
 
 /// A frontend, and the id that it reports for a name.
@@ -38,7 +39,7 @@ impl Choice {
     fn next(earlier: Option<Self>, claims: &[Claim<'_>]) -> Self {
         let new = |id: &str| Self {
             id: id.to_owned(),
-            holders: BTreeSet::new(),
+            holders: HashSet::default(),
         };
         let is_listed = |choice: &Self| claims.iter().any(|(_, id)| *id == choice.id);
         let mut choice = earlier
@@ -47,12 +48,12 @@ impl Choice {
         // A silent cluster can still list a namespace that its peer has deleted and registered again.
         let responding = || claims.iter().filter(|(it, _)| it.contact == Contact::Up);
         if responding().all(|(_, id)| *id != choice.id)
-            && let Some((_, id)) = responding().find(|(it, _)| choice.holders.contains(&it.listed))
+            && let Some((_, id)) = responding().find(|(it, _)| choice.holders.contains(&it.address))
         {
             choice = new(id);
         }
         let holders = claims.iter().filter(|(_, id)| *id == choice.id);
-        let holders = Vec::from_iter(holders.map(|(it, _)| it.listed.clone()));
+        let holders = Vec::from_iter(holders.map(|(it, _)| it.address.clone()));
         choice.holders.extend(holders);
         choice
     }
@@ -63,7 +64,7 @@ impl Choice {
         let (other, _) = others.find(|(it, _)| it.contact == Contact::Up)?;
         Some(format!(
             "{} and {} have different namespaces named {name}; its calls go only to the first",
-            own.listed, other.listed
+            own.address, other.address
         ))
     }
 }

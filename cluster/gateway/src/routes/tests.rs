@@ -162,8 +162,10 @@ fn calls_spread_only_over_frontends_that_agree() {
         report(&mut routes, frontend, line);
     }
     let target = routes.target(&orders()).unwrap();
-    let chosen = [0, 1, 2].map(|turn| routes.spread(&target, turn).address.to_string());
+    let chosen = [0, 1, 2].map(|turn| routes.spread(&target, turn).0.address.to_string());
     assert_eq!(chosen, ["west1", "west4", "west1"]);
+    let _hanging = routes.spread(&target, 0);
+    assert_eq!(routes.spread(&target, 2).0.address.to_string(), "west4");
 }
 
 #[test]
@@ -186,4 +188,48 @@ fn a_report_outlasts_the_address_that_gave_it() {
         (route(&routes).as_str(), routes.frontends().len()),
         ("east2", 2)
     );
+}
+
+#[test]
+fn an_edit_of_the_list_forgets_no_failover_and_moves_no_name() {
+    let set = |routes: &mut Routes, names: &[&str]| {
+        routes.set_addresses(&Vec::from_iter(
+            names.iter().map(|it| ((*it).into(), vec![address(it)])),
+        ));
+    };
+    let mut taken_over = routes(["up a west 1", "up a east 2"]);
+    set(&mut taken_over, &["west"]);
+    assert_eq!(route(&taken_over), "hold");
+
+    let mut unrelated = routes(["up a west 0", "up b east 0"]);
+    for (line, expected) in [("unknown", "hold"), ("up a west 0", "west2")] {
+        set(&mut unrelated, &["west2", "east"]);
+        report(&mut unrelated, "west2", line);
+        set(&mut unrelated, &["west2", "east"]);
+        assert_eq!(route(&unrelated), expected);
+    }
+    set(&mut unrelated, &["east"]);
+    assert_eq!(route(&unrelated), "east");
+}
+
+#[test]
+fn a_dead_frontend_keeps_no_deleted_namespace() {
+    let mut routes = listing(&["west1", "west2"]);
+    report(&mut routes, "west1", "up a west 0");
+    report(&mut routes, "west2", "down a west 0");
+    report(&mut routes, "west1", "up");
+    assert_eq!(route(&routes), "through west1");
+}
+
+#[test]
+fn another_pairs_cluster_of_the_same_name_does_not_stop_a_standby() {
+    let mut routes = listing(&["west1", "east1", "west2"]);
+    for (frontend, line) in [
+        ("west1", "down a west 1"),
+        ("east1", "up a west 1"),
+        ("west2", "up b west 1"),
+    ] {
+        report(&mut routes, frontend, line);
+    }
+    assert_eq!(route(&routes), "through east1");
 }

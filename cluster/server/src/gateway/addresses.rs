@@ -65,8 +65,9 @@ impl ClusterList {
             let text =
                 text.with_context(|| format!("cannot read {} as UTF-8 text", path.display()))?;
             let listed = in_file(&text, self.has_tls);
-            addresses.extend(listed.with_context(|| path.display().to_string())?);
-            ensure!(!addresses.is_empty(), "{} has no address", path.display());
+            let listed = listed.with_context(|| path.display().to_string())?;
+            ensure!(!listed.is_empty(), "{} has no address", path.display());
+            addresses.extend(listed);
         }
         let mut seen = std::collections::BTreeSet::new();
         addresses.retain(|address| seen.insert(address.clone()));
@@ -86,6 +87,7 @@ fn cluster(text: &str, has_tls: bool) -> anyhow::Result<String> {
     let invalid = || format!("invalid address {}; it must be host:port", text.trim());
     let address = text
         .split_once('=')
+        .filter(|(name, _)| !name.contains(':'))
         .map_or(text, |(_, address)| address)
         .trim();
     let (scheme, address) = address.split_once("://").unwrap_or(("grpc", address));
@@ -100,8 +102,11 @@ fn cluster(text: &str, has_tls: bool) -> anyhow::Result<String> {
         None if authority.as_str() == host => FRONTEND_PORT,
         port => port.with_context(invalid)?,
     };
+    // A port that a comma has cut off is no host.
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-[:]".contains(c);
+    let is_host = host.chars().all(is_plain) && !host.chars().all(|c| c.is_ascii_digit());
     ensure!(
-        !host.is_empty() && authority.as_str().starts_with(host),
+        is_host && port != 0 && authority.as_str().starts_with(host),
         invalid()
     );
     Ok(format!("{host}:{port}"))
@@ -147,6 +152,10 @@ mod tests {
             "https://west",
             "a b",
             "ftp://a",
+            "7233",
+            "west:0",
+            "west;east",
+            "west:1=a",
         ] {
             assert!(cluster(text, false).is_err(), "{text}");
         }

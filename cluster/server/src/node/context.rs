@@ -143,7 +143,7 @@ impl NodeContext {
             .await
             .context("cannot create the system namespace")?;
         if roles.contains(&Role::Frontend) {
-            audit_authorization(config, &audit);
+            audit_authorization(config.authorization.as_ref(), "a frontend starts", &audit);
         }
         let authorization = match &config.authorization {
             Some(options) if roles.contains(&Role::Frontend) => {
@@ -312,17 +312,18 @@ impl NodeContext {
     }
 }
 
-/// The authorization changes only with the start of a frontend, so each start says what it is, also that there is none.
-fn audit_authorization(config: &NodeConfig, audit: &AuditLog) {
+/// Each start of a frontend records its authorization, also that there is none.
+pub(super) fn audit_authorization(
+    options: Option<&cluster_authorization::Options>,
+    why: &str,
+    audit: &AuditLog,
+) {
     let action = Action {
         what: "ConfigureAuthorization".to_owned(),
         ..Default::default()
     };
-    let after = config
-        .authorization
-        .as_ref()
-        .map_or_else(|| "none".to_owned(), |options| options.brief());
-    audit.happened(&Actor::server("a frontend starts"), action, after);
+    let after = options.map_or_else(|| "none".to_owned(), |options| options.brief());
+    audit.happened(&Actor::server(why), action, after);
 }
 
 /// Logs the consequences of a database that was put back.

@@ -14,6 +14,7 @@ use crate::config::{FileDigest, NodeConfig};
 /// Does nothing without TLS on the frontend, which every generated pair has.
 pub(super) fn start(
     config: &NodeConfig,
+    config_file: Option<watch::Receiver<LoadedFile>>,
     settings_file: Option<watch::Receiver<FileDigest>>,
     context: &NodeContext,
     membership: &Membership,
@@ -26,18 +27,18 @@ pub(super) fn start(
     if config.tls.frontend.is_none() {
         return;
     }
-    let config_file = config.origin.clone();
     let certificates = context.certificates.in_use.clone();
     let loaded = move || {
         let mut files = BTreeSet::from_iter(certificates.files());
-        files.extend(config_file.clone());
         files.extend(settings_file.as_ref().map(|file| file.borrow().clone()));
         let files = files.into_iter().map(|file| LoadedFile {
             path: file.path.display().to_string(),
             digest: file.digest,
+            ..LoadedFile::default()
         });
+        let config_file = config_file.as_ref().map(|file| file.borrow().clone());
         LoadedFiles {
-            files: files.collect(),
+            files: files.chain(config_file).collect(),
         }
     };
     let publisher = HostFilesPublisher {

@@ -64,6 +64,8 @@ pub(crate) struct StoredResults {
     pub forward: Result<Verification, Status>,
     /// Whether the active cluster has everything of the target.
     pub reverse: Option<Verification>,
+    /// Whether the namespace has two clusters, and every recent move between them was a switchover.
+    pub has_only_switched: bool,
 }
 
 /// The active cluster or the target.
@@ -151,6 +153,10 @@ impl Evidence {
             workers_follow: (cluster.settings)
                 .get_for_namespace(&WORKERS_FOLLOW, namespace.name.as_str()),
             stored: forward.map(|forward| StoredResults {
+                has_only_switched: has_only_switched(
+                    namespace,
+                    Timestamp::from_nanos(cluster.env.clock.now_nanos()),
+                ),
                 forward,
                 reverse: target.verification.clone().ok(),
             }),
@@ -252,4 +258,14 @@ impl Side {
 pub(crate) fn commit_outage(report: &ServingReport) -> Option<&str> {
     let history = report.services.iter().find(|s| s.service == "history")?;
     (history.state() == ServingState::Down).then_some(&history.cause)
+}
+
+/// A result that is catching up is at most two minutes old. The rest allows for clocks.
+fn has_only_switched(namespace: &Namespace, now: Timestamp) -> bool {
+    const RECENT: Duration = Duration::from_secs(300);
+    let mut recent =
+        (namespace.failover_history.iter()).filter(|(time, _)| now.since(*time) < RECENT);
+    namespace.clusters.len() == 2
+        && namespace.rewind_version < namespace.failover_version
+        && recent.all(|(_, version)| namespace.rewind_version < *version)
 }

@@ -9,13 +9,15 @@ use cluster_jobs::{Job, Jobs, Next, Run};
 use cluster_membership::{Membership, Role};
 use cluster_runtime::SharedClock;
 use parking_lot::Mutex;
-use proto_failover::meridian::failover::v1::{PolledTaskQueues, TaskQueueFacts};
+use proto_failover::meridian::failover::v1::{
+    GatewayReport, GatewayStatus, PolledTaskQueues, TaskQueueFacts,
+};
 use proto_ids::{NamespaceId, Timestamp, maps::HashMap};
 use proto_messages::time;
 use schema_store::{StoreError, record::RecordStore};
 use tokio::time::Instant;
 
-use crate::records::Records;
+use crate::{gateways::GatewayLog, records::Records};
 
 /// How long a queue counts as polled after its last poll. A busy worker does not poll.
 const IDLE_MAX: Duration = Duration::from_secs(15);
@@ -30,6 +32,7 @@ const HOSTS_MAX: usize = 1_000;
 pub struct PolledQueues {
     queues: Arc<RecentPolls<TaskQueueFacts>>,
     gateways: Arc<RecentPolls<String>>,
+    gateway_log: GatewayLog,
     records: Records<PolledTaskQueues>,
     membership: Membership,
     clock: SharedClock,
@@ -60,6 +63,7 @@ impl PolledQueues {
         let queues = Self {
             queues: Arc::default(),
             gateways: Arc::default(),
+            gateway_log: GatewayLog::new(store.clone()),
             records: Records::new(store, "polled-task-queues"),
             membership,
             clock,
@@ -78,8 +82,19 @@ impl PolledQueues {
     }
 
     /// Like [`Self::poll_started`], for a gateway's poll of the routes.
-    pub(crate) fn gateway_poll_started(&self, name: String) -> Option<Arc<()>> {
+    pub(crate) fn gateway_poll_started(
+        &self,
+        name: String,
+        report: Option<GatewayReport>,
+    ) -> Option<Arc<()>> {
+        self.gateway_log.record_call(&name, report, self.now());
         self.gateways.start(name)
+    }
+
+    /// Lists the gateways that are connected, or should be.
+    pub(crate) async fn gateways(&self) -> Result<Vec<GatewayStatus>, StoreError> {
+        let connected = self.all().await?.gateways;
+        self.gateway_log.list(&connected, self.now()).await
     }
 
     /// Lists the namespace's queues on all frontends. A queue can appear more than once.
@@ -126,6 +141,7 @@ impl PolledQueues {
     }
 
     async fn publish(&self) -> Result<(), StoreError> {
+        self.gateway_log.store(self.now()).await?;
         let record = self.local();
         let is_empty = record.task_queues.is_empty() && record.gateways.is_empty();
         if is_empty || self.other_frontends().is_empty() {

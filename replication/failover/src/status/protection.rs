@@ -1,10 +1,12 @@
 //! Compares a namespace's configuration with its verdicts. Pure.
 
+use cluster_runtime::terminal::shell_option;
 use namespaces::{Namespace, Setting, SyncPhase};
 use proto_failover::meridian::failover::v1::{
     AutomaticFailover, AutomaticState, NamespaceStatus, Protection, Readiness, ReadinessState,
     Verdict,
 };
+use proto_ids::ClusterName;
 
 use crate::{automatic::warning, readiness::Judged};
 
@@ -14,23 +16,28 @@ struct Reason {
     remedy: String,
 }
 
-pub(super) fn of(mut judged: Judged, automatic: Option<&AutomaticFailover>) -> NamespaceStatus {
-    judged
-        .verdicts
-        .retain(|verdict| verdict.state() != ReadinessState::NotReplicated);
+pub(super) fn of(
+    judged: Judged,
+    here: &ClusterName,
+    automatic: Option<&AutomaticFailover>,
+) -> NamespaceStatus {
     let configured = configured(&judged.namespace);
     let current = observed(&judged, automatic).min(configured);
-    let Reason { cause, remedy } = reason(&judged, automatic, current).unwrap_or_default();
+    let Reason { cause, remedy } = reason(&judged, here, automatic, current).unwrap_or_default();
+    let active = (judged.successor.as_ref()).unwrap_or(&judged.namespace.active_cluster);
     NamespaceStatus {
         namespace: judged.namespace.name.to_string(),
-        active_cluster: judged.namespace.active_cluster.to_string(),
+        active_cluster: active.to_string(),
         configured: configured.into(),
         current: current.into(),
-        is_protected: current == configured && judged.verdicts.iter().all(is_sound),
+        is_protected: current == configured
+            && judged.successor.is_none()
+            && judged.verdicts.iter().all(is_sound),
         cause,
         remedy,
         standbys: judged.verdicts,
         automatic: automatic.cloned(),
+        ..NamespaceStatus::default()
     }
 }
 
@@ -73,12 +80,27 @@ fn is_sound(readiness: &Readiness) -> bool {
 }
 
 /// The remedies of readiness address an operator who wants to move the namespace.
-fn remedy(readiness: &Readiness, automatic: Option<&AutomaticFailover>) -> String {
+fn remedy(
+    readiness: &Readiness,
+    here: &ClusterName,
+    automatic: Option<&AutomaticFailover>,
+) -> String {
     // A cluster that reaches the witness is armed or alone, or knows that it was deposed.
     let may_be_deposed = automatic.is_some_and(|one| {
         one.state() == AutomaticState::NotArmed && one.standby_cluster == readiness.standby_cluster
     });
     match readiness.state() {
+        ReadinessState::StandbyDown if readiness.standby_cluster == here.as_str() => format!(
+            "Restore the database and the services of this cluster, {here}. The status of {} is \
+             more complete",
+            readiness.active_cluster
+        ),
+        ReadinessState::ActiveDown if readiness.active_cluster == here.as_str() => format!(
+            "Restore the database and the services of this cluster, {here}. Or, against {0}, run \
+             `meridian namespace failover {1} --to {0}`",
+            readiness.standby_cluster,
+            shell_option("--namespace", &readiness.namespace)
+        ),
         ReadinessState::StandbyDown if may_be_deposed => format!(
             "Writes wait until {0} confirms them. Run `meridian status` there: if this cluster \
              is cut off, {0} may have taken over. Otherwise restore {0} and the witness",
@@ -100,16 +122,27 @@ fn remedy(readiness: &Readiness, automatic: Option<&AutomaticFailover>) -> Strin
 /// A standby that is not ready explains the rest, so it comes first. Warnings come last.
 fn reason(
     judged: &Judged,
+    here: &ClusterName,
     automatic: Option<&AutomaticFailover>,
     current: Protection,
 ) -> Option<Reason> {
+    if let Some(successor) = &judged.successor {
+        return Some(Reason {
+            cause: format!(
+                "it is active in {successor} now, and {here} has not applied that failover"
+            ),
+            remedy: format!(
+                "If this lasts, restore the database of {here}, or its link to {successor}. It then becomes the standby"
+            ),
+        });
+    }
     let worst = judged
         .verdicts
         .iter()
         .min_by_key(|verdict| (is_sound(verdict), verdict.state()));
     let of_worst = worst.map(|verdict| Reason {
         cause: verdict.cause.clone(),
-        remedy: remedy(verdict, automatic),
+        remedy: remedy(verdict, here, automatic),
     });
     if worst.is_some_and(|verdict| !is_sound(verdict)) {
         return of_worst;

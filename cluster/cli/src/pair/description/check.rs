@@ -1,6 +1,6 @@
 //! Rejects a description that would give invalid files, or certificates that pass for one another.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, ensure};
 
@@ -16,6 +16,7 @@ const RESERVED: [&str; 6] = [
     "operator",
     "witness",
 ];
+const DAY: Duration = Duration::from_secs(86_400);
 const SHARDS_MAX: u16 = 16_384;
 
 impl Description {
@@ -63,7 +64,8 @@ impl Description {
         if let Some(temporal) = &self.temporal {
             self.check_temporal(temporal)?;
         }
-        self.check_namespaces()
+        self.check_namespaces()?;
+        self.check_clients()
     }
 
     fn check_namespaces(&self) -> anyhow::Result<()> {
@@ -80,6 +82,21 @@ impl Description {
                     || (namespace.min_interval.is_none() && namespace.without_standby.is_none()),
                 "min_interval and without_standby of {name} need automatic protection"
             );
+            // A number without a unit would be seconds.
+            ensure!(
+                namespace.retention.is_none_or(|it| DAY <= it),
+                "the retention of {name} must be at least a day, as in \"30d\""
+            );
+            if let Some(retention) = namespace.backup_retention {
+                ensure!(
+                    self.backups.is_some(),
+                    "backup_retention of {name} needs [backups]"
+                );
+                ensure!(
+                    (DAY / 24..=DAY * 3_650).contains(&retention),
+                    "backup_retention of {name} must be from \"1h\" to \"3650d\""
+                );
+            }
             ensure!(
                 namespace.protection < Protection::Automatic || !self.witness_members().is_empty(),
                 "namespace {name} has automatic protection, which needs `witness` or `etcd`"
@@ -90,16 +107,7 @@ impl Description {
 
     fn check_site(&self, site: &Site) -> anyhow::Result<()> {
         let name = &site.name;
-        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        ensure!(
-            name.chars().all(is_plain)
-                && name.starts_with(|c: char| c.is_ascii_lowercase())
-                && !name.ends_with('-')
-                && !RESERVED.contains(&name.as_str()),
-            "invalid cluster name {name:?}: start with a letter, use lower-case letters, \
-             digits and inner dashes, and avoid {}",
-            RESERVED.join(", ")
-        );
+        check_name("cluster", name)?;
         check_host(&site.address)?;
         site.other_names
             .iter()
@@ -205,6 +213,21 @@ impl Description {
         );
         Ok(())
     }
+}
+
+/// The name becomes a folder, and a pattern for a certificate's subject.
+pub(super) fn check_name(kind: &str, name: &str) -> anyhow::Result<()> {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    ensure!(
+        name.chars().all(is_plain)
+            && name.starts_with(|c: char| c.is_ascii_lowercase())
+            && !name.ends_with('-')
+            && !RESERVED.contains(&name),
+        "invalid {kind} name {name:?}: start with a letter, use lower-case letters, \
+         digits and inner dashes, and avoid {}",
+        RESERVED.join(", ")
+    );
+    Ok(())
 }
 
 fn check_apart(first: &Site, second: &Site) -> anyhow::Result<()> {

@@ -4,7 +4,7 @@ claimMapper: default
 clusterIssuer: "@cluster_ca@"
 certificates:
   - { name: "CN=operator", issuer: "@cluster_ca@", permissions: ["temporal-system:admin"] }
-  - { name: "CN=client", issuer: "@client_ca@", permissions: [@client_permissions@] }
+  @client_rules@
   @gateway_rule@
   # A peer forwards clients' calls under its own certificate. It reaches only the namespaces that
   # it shares, and only while it is registered.

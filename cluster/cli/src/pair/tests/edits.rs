@@ -1,12 +1,17 @@
 //! Which edits are refused, and which actions follow from the others.
 
+use std::time::Duration;
+
 use namespaces_keys::{Policy, Setting};
+use proto_failover::meridian::failover::v1::PairRecord;
 use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
 
 use super::{WITH_TEMPORAL, described};
 use crate::pair::{
+    access,
     action::Change,
     description::Description,
+    generation::Generations,
     guard::{Departure, Edit},
     observed::{Cluster, Observed, Replica},
     plan,
@@ -34,13 +39,15 @@ fn armed() -> Observed {
         clusters: both.clone(),
         synchronous: both,
         automatic: Setting::On(Policy::default()),
+        retention: Duration::from_secs(3 * 86_400),
+        backup: None,
     };
     let clusters = [("west", "east"), ("east", "west")].map(|(name, peer)| {
         let cluster = Cluster {
             own: record(name),
             peers: [(peer.to_owned(), record(peer))].into(),
             replicas: [("orders".to_owned(), orders.clone())].into(),
-            hosts: None,
+            ..Cluster::default()
         };
         (name.to_owned(), cluster)
     });
@@ -260,4 +267,72 @@ fn a_witness_in_use_is_not_removed() {
     edit(&before, &after)
         .check_dropped_links(&observed)
         .unwrap();
+}
+
+#[test]
+fn an_edit_that_takes_access_away_is_refused() {
+    let with =
+        |client: &str| described(&[("[[site]]", &format!("[[client]]\n{client}\n[[site]]"))]);
+    let shop = with("name = 'shop'\nnamespaces = ['orders']");
+    let renamed = described(&[("\"orders\"", "\"Orders\"")]);
+    assert_refused(access::check_names(&renamed, &armed()), "only in case");
+    for (before, after) in [
+        (&described(&[]), &renamed),
+        (&shop, &described(&[])),
+        (
+            &shop,
+            &with("name = 'shop'\nnamespaces = ['*']\nrole = 'read'"),
+        ),
+        (&described(&[]), &with("name = 'client'\nnamespaces = []")),
+    ] {
+        assert_refused(
+            access::check_kept(before, after, &armed()),
+            "access to orders",
+        );
+    }
+    access::check_kept(&described(&[]), &shop, &armed()).unwrap();
+    // No cluster has that namespace, but a silent one might.
+    access::check_kept(&renamed, &described(&[]), &armed()).unwrap();
+    assert!(access::check_kept(&renamed, &described(&[]), &Observed::default()).is_err());
+}
+
+#[test]
+fn only_a_directory_that_has_the_clusters_generation_may_act() {
+    let (mut first, mut second) = (Generations::default(), Generations::default());
+    let mut observed = armed();
+    let mut show = |generation| {
+        site(&mut observed, "east").pair = Some(PairRecord {
+            generation: Some(generation),
+            ..Default::default()
+        });
+    };
+    assert_eq!(first.advance("a".into()), second.advance("a".into()));
+    assert_eq!(first.advance("a".into()).number, 1);
+    show(first.advance("b".into()));
+    second.advance("c".into());
+    assert_eq!(second.advance("d".into()).number, 3);
+    first.check(&observed).unwrap();
+    assert_refused(second.check(&observed), "newer files");
+    second.supersede(&observed);
+    second.check(&observed).unwrap();
+    assert_eq!(second.advance("d".into()).number, 4);
+}
+
+#[test]
+fn a_shorter_retention_reduces_protection() {
+    for (retention, is_shorter) in [("2d", true), ("30d", false)] {
+        let keys = format!("retention = '{retention}'\nprotection");
+        let actions = plan::actions(&described(&[("protection", &keys)]), &armed()).unwrap();
+        assert_eq!(
+            Vec::from_iter(actions.iter().map(|it| it.change.reduces_protection())),
+            [is_shorter]
+        );
+    }
+    assert!(
+        planned(
+            &described(&[("protection", "retention = '72h'\nprotection")]),
+            &armed()
+        )
+        .is_empty()
+    );
 }

@@ -177,6 +177,12 @@ fn stored_runs(evidence: &Evidence, stored: &StoredResults) -> Result<Finding, F
             "the standby has confirmed every write since it was compared",
         ));
     }
+    // The target was the active cluster, and gave up that role only once both had the same writes.
+    if only_predates_failover(result) && stored.has_only_switched {
+        return Ok(Finding::pass(
+            "the last switchover left both clusters with the same runs",
+        ));
+    }
     match (is_verified(result), result.detail.as_str()) {
         (true, _) => Ok(Finding::pass(
             "the continuous verification found nothing missing",

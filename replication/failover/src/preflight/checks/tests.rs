@@ -297,6 +297,7 @@ fn a_stored_result_stands_in_for_the_comparison() {
         change(&mut evidence, &mut forward, &mut reverse);
         evidence.forecast.comparison = None;
         evidence.stored = Some(StoredResults {
+            has_only_switched: false,
             forward: Ok(forward),
             reverse: Some(reverse),
         });

@@ -109,6 +109,7 @@ async fn after_a_takeover_it_shows_the_cause_and_the_missing_standby() {
     .await;
     let text = printed_as(&sites.east, "status").await.1.concat();
     for part in [
+        "RUNNING ALONE SINCE A TAKEOVER  orders: east has taken over from west, and no write was lost",
         "NOT PROTECTED",
         "none (alone, standby unavailable)",
         "automatic failover of orders from west to east",
@@ -116,6 +117,41 @@ async fn after_a_takeover_it_shows_the_cause_and_the_missing_standby() {
     ] {
         assert!(text.contains(part), "{text}");
     }
+    stop([sites.east]).await;
+}
+
+/// Waits until the status leads with these words.
+async fn until_headline(cluster: &Cluster, words: &str) {
+    until(words, async || {
+        printed_as(cluster, "status")
+            .await
+            .1
+            .concat()
+            .starts_with(words)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_headline_says_whether_workflows_run() {
+    simulate();
+    let sites = protected().await;
+    sites.east.node.kill().await;
+    until_headline(
+        &sites.west,
+        "DOWN  orders: writes in west wait for the standby east",
+    )
+    .await;
+    until_headline(&sites.west, "RUNNING ALONE  orders: workflows run in west").await;
+    stop([sites.west]).await;
+
+    let sites = armed("--observe").await;
+    sites.west.node.kill().await;
+    until_headline(
+        &sites.east,
+        "DOWN OR CUT OFF  orders: the active cluster west",
+    )
+    .await;
     stop([sites.east]).await;
 }
 

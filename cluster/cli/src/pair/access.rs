@@ -1,0 +1,57 @@
+//! Refuses an edit of the description that would lock an application out. Pure.
+
+use anyhow::{bail, ensure};
+
+use super::{description::Description, observed::Observed};
+
+const REMEDY: &str = "If that is intended, pass --remove-access";
+
+/// A new name is more likely a typing error than a namespace.
+pub(super) fn check_names(after: &Description, observed: &Observed) -> anyhow::Result<()> {
+    let existing = observed.namespaces();
+    let names = after.namespaces.iter().map(|one| &one.name);
+    for name in names.filter(|name| observed.namespace(name).is_none()) {
+        if let Some(other) = existing
+            .iter()
+            .find(|it| it.name.eq_ignore_ascii_case(name))
+        {
+            bail!(
+                "the namespace {name} would differ from {} only in case. Correct pair.toml, or first \
+                 register it with `meridian namespace register`",
+                other.name
+            );
+        }
+    }
+    Ok(())
+}
+
+/// What a silent site has counts as in use.
+pub(super) fn check_kept(
+    before: &Description,
+    after: &Description,
+    observed: &Observed,
+) -> anyhow::Result<()> {
+    let has_silent_site = observed.clusters.len() < before.sites.len();
+    let clients = after.all_clients();
+    for old in before.all_clients() {
+        let new = clients.iter().find(|it| it.name == old.name);
+        let is_lost = |name: &&String| {
+            let exists = has_silent_site || *name == "*" || observed.namespace(name).is_some();
+            exists && new.is_none_or(|new| new.role < old.role || !new.covers(name))
+        };
+        let lost = Vec::from_iter(old.namespaces.iter().filter(is_lost).map(String::as_str));
+        ensure!(
+            lost.is_empty(),
+            "the holders of the certificate {} would lose their {} access to {}. {REMEDY}",
+            old.name,
+            old.role.name(),
+            lost.join(", ")
+        );
+    }
+    let has_gateways = has_silent_site || observed.gateways().any(|it| it.is_connected);
+    ensure!(
+        before.gateway.is_none() || after.gateway.is_some() || !has_gateways,
+        "the gateways' certificate would be revoked, while clients may still use them. {REMEDY}"
+    );
+    Ok(())
+}
