@@ -83,7 +83,7 @@ class SharedPair:
             ("billing", "west", "automatic"),
         }, status
         assert [it["namespace"] for it in status["backups"]] == ["billing"] and self.problems("description") == [], status
-        assert str(30 * 86_400) in meridian(f"namespace describe -o json -n billing {self.client('billing-workers')}")
+        assert json.loads(meridian(f"namespace describe -o json -n billing {self.client('billing-workers')}"))["retention_days"] == 30
         load = "bench --rate 4 --warmup 1s --duration 2s --workflow-pollers 2 --activity-pollers 1"
         meridian(f"{load} -n billing {self.client('billing-workers')}")
         require_failure(f"namespace describe -n orders {self.client('billing-workers')}", 1, "PermissionDenied")
