@@ -1,5 +1,9 @@
 # shellcheck shell=bash
-stage waits 'new namespaces and clients, a gateway and an older directory, on a running pair'
-needs python iproute debug
+stage waits "new namespaces and clients, an older directory, a company's CAs and service accounts, on running pairs"
+needs python iproute debug webui-server kubernetes temporal-cli
 
-run() { check_deployment teams "$DEBUG_BIN"; }
+run() {
+  check_deployment teams "$DEBUG_BIN"
+  check_deployment company "$DEBUG_BIN"
+  check_deployment service_accounts "$DEBUG_BIN"
+}

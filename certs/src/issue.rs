@@ -20,6 +20,7 @@ use rustls::{
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
 };
 use rustls_pki_types::{ServerName, UnixTime};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::{
     CertError, Issuers,
@@ -243,6 +244,24 @@ pub fn renew_authority(dir: &Path) -> Result<(), CertError> {
 pub fn create_authority(dir: &Path, name: &str) -> Result<(), CertError> {
     fs::create_dir(dir).map_err(|e| CertError::write(dir, e))?;
     make_authority(dir, name).map(drop)
+}
+
+/// Whether the file's first certificate is of a CA that may sign certificates and revocation lists,
+/// and remains valid for as long as a kept certificate.
+pub fn can_sign(file: &Path) -> Result<bool, CertError> {
+    let certificates = parse_certificates(file, &read_if_present(file)?)?;
+    let parsed = certificates
+        .first()
+        .map(|der| X509Certificate::from_der(der));
+    let Some(Ok((_, ca))) = parsed else {
+        return Ok(false);
+    };
+    let may_sign = ca
+        .key_usage()
+        .is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign() && it.value.crl_sign()));
+    let needed = since_epoch(SystemTime::now() + RENEW_BEFORE).as_secs();
+    let lasts = u64::try_from(ca.validity().not_after.timestamp()).is_ok_and(|end| needed < end);
+    Ok(ca.is_ca() && may_sign && lasts)
 }
 
 pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertError> {

@@ -1,6 +1,7 @@
 """A worker and a client that run until SIGTERM, and record the outcome of each call.
 
 Usage: application.py run|verify RECORD ADDRESS [FOLDER], where FOLDER has the client's certificate.
+The variable API_KEY may have a token.
 """
 
 import asyncio
@@ -101,7 +102,7 @@ def credentials(folder: Path) -> TLSConfig:
 
 
 async def main(job: str, record: str, address: str, folder: str | None = None) -> None:
-    client = await Client.connect(address, namespace="orders", tls=credentials(Path(folder)) if folder else False)
+    client = await Client.connect(address, namespace="orders", tls=credentials(Path(folder)) if folder else False, api_key=os.environ.get("API_KEY"))
     await {"run": run, "verify": verify}[job](client, Path(record))
     # The SDK's threads can crash the interpreter while it shuts down.
     sys.stdout.flush()

@@ -12,7 +12,6 @@ from typing import Any
 
 from scenarios.deploy.sandbox import MERIDIAN, Sandbox, run, wait_for
 
-SERVER = "https://127.0.0.1:6443"
 GROUPS = {
     "certificates": "apis/cert-manager.io/v1",
     "deployments": "apis/apps/v1",
@@ -23,21 +22,22 @@ GROUPS = {
 
 
 class Kubernetes:
-    def __init__(self, box: Sandbox) -> None:
+    def __init__(self, box: Sandbox, address: str = "127.0.0.1") -> None:
         self.box = box
+        self.url = f"https://{address}:6443"
         self.token = os.urandom(16).hex()
-        self.create_certificate("api", "api", "-addext", "subjectAltName=IP:127.0.0.1")
+        self.create_certificate("api", "api", "-addext", f"subjectAltName=IP:{address}", "-addext", "basicConstraints=CA:FALSE")
         self.tls = ssl.create_default_context(cafile=box.folder / "api.crt")
         box.write("tokens", f"{self.token},admin,1,system:masters")
         box.start("etcd", "etcd", "--unsafe-no-fsync")
-        flags = """--etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=127.0.0.1
+        flags = f"""--etcd-servers=http://127.0.0.1:2379 --bind-address={address} --advertise-address={address}
             --endpoint-reconciler-type=none --token-auth-file=tokens --tls-cert-file=api.crt --tls-private-key-file=api.key
             --service-account-issuer=test --service-account-key-file=api.crt --service-account-signing-key-file=api.key"""
-        box.start("kube-apiserver", "kube-apiserver", *flags.split())
+        self.server = box.start("kube-apiserver", "kube-apiserver", *flags.split())
         wait_for("the API server", lambda: self.call("api/v1/namespaces/default"))
         self.helm_flags = [
             "--kubeconfig=/dev/null",
-            f"--kube-apiserver={SERVER}",
+            f"--kube-apiserver={self.url}",
             f"--kube-token={self.token}",
             f"--kube-ca-file={box.folder}/api.crt",
         ]
@@ -47,7 +47,7 @@ class Kubernetes:
     def call(self, path: str, method: str = "GET", body: Any = None) -> Any:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
-        request = urllib.request.Request(f"{SERVER}/{path}", body and json.dumps(body).encode(), headers, method=method)
+        request = urllib.request.Request(f"{self.url}/{path}", body and json.dumps(body).encode(), headers, method=method)
         with urllib.request.urlopen(request, context=self.tls, timeout=60) as response:
             return json.load(response)
 

@@ -2,16 +2,17 @@
 
 import json
 import shutil
-import subprocess
-from pathlib import Path
-from typing import Any
+from urllib.parse import quote
 
 from scenarios.deploy.guide import profile, require_failure
 from scenarios.deploy.hosts import Network
-from scenarios.deploy.sandbox import LOGS, MERIDIAN, meridian, sandbox, stop, wait_for
+from scenarios.deploy.running_pair import INIT, NAMES, RunningPair
+from scenarios.deploy.sandbox import LOGS, get, meridian, sandbox, stop, wait_for
 
-NAMES = ("witness", "east", "west", "gateway")
 TEAM = """
+[backups]
+storage = "file://{storage}"
+
 [[namespace]]
 name = "billing"
 protection = "automatic"
@@ -29,48 +30,11 @@ role = "read"
 """
 
 
-class SharedPair:
-    def __init__(self, network: Network) -> None:
-        self.pair = network.box.folder / "pair"
-        self.hosts = {name: network.add_host(f"{name}.example.com") for name in NAMES}
-        self.running: dict[str, subprocess.Popen[bytes]] = {}
-        storage = network.box.folder / "backups"
-        storage.mkdir()
-        sites = "--site west=west.example.com --site east=east.example.com --witness witness.example.com --gateway gateway.example.com"
-        meridian(f"pair init {sites} --shards 2 -n orders --backup-storage file://{storage} --dir {self.pair}")
-        self.copy(*NAMES)
-        for name in NAMES:
-            self.start(name)
-        wait_for("the pair is armed", lambda: meridian(f"pair apply --dir {self.pair}"))
-
-    def copy(self, *names: str, source: Path | None = None) -> None:
-        for name in names:
-            shutil.copytree((source or self.pair) / name, self.hosts[name].home / name, dirs_exist_ok=True)
-
-    def start(self, name: str) -> None:
-        self.running[name] = self.hosts[name].start(self.hosts[name].home / name / "start.sh")
-
-    def steps(self, command: str) -> dict[str, str]:
-        """Runs a command that must leave steps, and returns them by their targets."""
-        words = [MERIDIAN, "pair", *command.split(), "--dir", str(self.pair), "--timeout", "20s", "-o", "json"]
-        result = subprocess.run(words, capture_output=True, text=True, timeout=120, check=False)
-        assert result.returncode == 5, result
-        return {step["target"]: step["text"] for step in reversed(json.loads(result.stdout)["steps"])}
-
-    def status(self) -> Any:
-        words = [MERIDIAN, "status", "--timeout", "10s", "-o", "json", *profile(self.pair, "west").split()]
-        return json.loads(subprocess.run(words, capture_output=True, timeout=60, check=False).stdout)
-
-    def problems(self, kind: str) -> list[str]:
-        return [problem["detail"] for problem in self.status()["problems"] if problem["kind"] == kind]
-
-    def client(self, name: str, source: Path | None = None) -> str:
-        files = (source or self.pair) / "clients" / name
-        return f"--address gateway.example.com:7240 --tls-ca-path {files}/ca.pem --tls-cert-path {files}/{name}.pem --tls-key-path {files}/{name}.key"
-
+class SharedPair(RunningPair):
     def add_team(self) -> None:
-        with (self.pair / "pair.toml").open("a") as description:
-            description.write(TEAM)
+        storage = self.box.folder / "backups"
+        storage.mkdir()
+        self.describe(TEAM.format(storage=storage))
         steps = self.steps("apply")
         assert set(steps) == {"east", "west", "clients/billing-workers", "clients/web-ui"}, steps
         assert all("no restart is needed" in steps[site] for site in ("east", "west")), steps
@@ -89,6 +53,7 @@ class SharedPair:
         require_failure(f"namespace describe -n orders {self.client('billing-workers')}", 1, "PermissionDenied")
         assert "orders" in meridian(f"namespace list {self.client('web-ui')}")
         require_failure(f"namespace register -n other {self.client('web-ui')}", 1, "PermissionDenied")
+        wait_for("the backup can restore", lambda: meridian(f"namespace backup verify --from file://{storage}/billing"))
         assert "its file has changed" in meridian(f"audit list --what ConfigureAuthorization {profile(self.pair, 'west')}")
 
     def make_mistakes(self) -> None:
@@ -108,8 +73,16 @@ class SharedPair:
         [problem] = self.problems("description")
         assert "does not describe stray" in problem, problem
 
-    def log(self, name: str) -> str:
-        return (LOGS / f"{name}.example.com.log").read_text()
+    def open_web_ui(self) -> None:
+        files = self.pair / "clients/web-ui"
+        tls = f"-tls-ca {files}/ca.pem -tls-cert {files}/web-ui.pem -tls-key {files}/web-ui.key -tls-server-name gateway.example.com"
+        self.box.start("webui", LOGS / "webui", "-address", "gateway.example.com:7240", *tls.split())
+        api = "http://127.0.0.1:8080/api/v1"
+        assert "billing" in wait_for("the Web UI", lambda: get(f"{api}/namespaces"))
+        run = json.loads(get(f"{api}/namespaces/billing/workflows"))["executions"][0]["execution"]
+        workflow = f"namespaces/billing/workflows/{quote(run['workflowId'], safe='')}"
+        for path in ("cluster-info", "system-info", "namespaces/billing/search-attributes", "namespaces/billing/schedules", workflow, f"{workflow}/history"):
+            get(f"{api}/{path}")
 
     def watch_gateway(self) -> None:
         self.steps("rotate")
@@ -139,16 +112,30 @@ class SharedPair:
         require_failure(f"namespace describe -n billing {self.client('billing-workers', old)}", 1, "is revoked")
         meridian(f"namespace describe -n billing {self.client('billing-workers')}")
 
+    def lose_directory(self) -> None:
+        for name in NAMES:
+            stop(self.running[name])
+        description = (self.pair / "pair.toml").read_text()
+        shutil.rmtree(self.pair)
+        meridian(f"{INIT} --dir {self.pair}")
+        (self.pair / "pair.toml").write_text(description)
+        self.steps("apply")
+        self.install("--supersede")
+        meridian(f"namespace describe -n billing {self.client('billing-workers')}")
+
 
 def main() -> None:
     with sandbox() as box:
         pair = SharedPair(Network(box))
+        pair.install()
         servers = [pair.running[name] for name in ("east", "west")]
         pair.add_team()
+        pair.open_web_ui()
         pair.make_mistakes()
         pair.watch_gateway()
         pair.use_old_copy()
         assert all(server.poll() is None for server in servers)
+        pair.lose_directory()
 
 
 if __name__ == "__main__":

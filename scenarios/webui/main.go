@@ -15,10 +15,17 @@ func main() {
 	port := flag.Int("port", 8080, "where to listen; 0 takes a free port and prints it")
 	pages := flag.String("pages", "", "folder with the built pages of another release")
 	quiet := flag.Bool("quiet", false, "log no requests")
+	var tls config.TLS
+	flag.StringVar(&tls.CaFile, "tls-ca", "", "the CA of the frontend")
+	flag.StringVar(&tls.CertFile, "tls-cert", "", "the certificate to present to the frontend")
+	flag.StringVar(&tls.KeyFile, "tls-key", "", "the key of that certificate")
+	flag.StringVar(&tls.ServerName, "tls-server-name", "", "the name in the frontend's certificate")
 	flag.Parse()
+	tls.EnableHostVerification = tls.ServerName != ""
 
 	ui := server.NewServer(server_options.WithConfigProvider(&config.Config{
 		TemporalGRPCAddress: *address,
+		TLS:                 tls,
 		Host:                *host,
 		Port:                *port,
 		EnableUI:            true,

@@ -23,6 +23,6 @@ pub use backup_store::{BackupStore, Created, StorageLimitation, canonical_uri};
 pub use error::ArchiveError;
 pub use history::{ArchivedHistory, HistoryPage, HistoryWriter, Order, is_page_token};
 pub use location::{Location, Provider, Providers};
-pub use policy::{Archives, Kind, Policy, is_requested, until_in_use};
+pub use policy::{Archives, Kind, LiveArchives, Policy, is_requested, until_in_use};
 pub use storage::{FileModes, Gcs, Listing, ObjectStore, S3};
 pub use visibility::{ArchivedRuns, VisibilityArchive};

@@ -1,8 +1,9 @@
 //! Combines the cluster's configuration with a namespace's settings. A namespace is archived only
 //! if both enable it. If only the namespace does, archiving fails, which keeps its runs.
 
-use std::{fmt, path::PathBuf, time::Duration};
+use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
+use arc_swap::ArcSwap;
 use cluster_runtime::retry;
 use namespaces::{Archival, Registry};
 use proto_messages::temporal::api::enums::v1::ArchivalState;
@@ -64,6 +65,27 @@ pub struct Archives {
     pub history: Policy,
     /// Of visibility records.
     pub visibility: Policy,
+}
+
+/// The [`Archives`] of the configuration file that is in use. Clones share them.
+#[derive(Clone)]
+pub struct LiveArchives(Arc<ArcSwap<Archives>>);
+
+impl LiveArchives {
+    /// Begins with these archives.
+    pub fn new(archives: Archives) -> Self {
+        Self(Arc::new(ArcSwap::from_pointee(archives)))
+    }
+
+    /// Each replacement has another address, so [`Arc::ptr_eq`] detects it.
+    pub fn current(&self) -> Arc<Archives> {
+        self.0.load_full()
+    }
+
+    /// Work that is in flight ends with the earlier archives.
+    pub fn replace(&self, archives: Archives) {
+        self.0.store(Arc::new(archives));
+    }
 }
 
 impl Kind {

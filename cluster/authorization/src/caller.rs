@@ -12,13 +12,18 @@ use cluster_rpc::{
     guard::{AUDIT_REPLICATION, AuthenticatedPeer, BETWEEN_CLUSTERS, is_failover_peer_call},
     status,
 };
-use proto_messages::meridian::authorization::v1::{Access as Asked, CheckAuthorizationRequest};
+use proto_failover::meridian::failover::v1::TokenIssuer;
+use proto_messages::{
+    meridian::authorization::v1::{Access as Asked, CheckAuthorizationRequest},
+    temporal::api::common::v1::Principal,
+};
 use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, Scope, http::FAILOVER_SERVICE};
 use tonic::Status;
 
 use crate::{
     Authorization, Claims,
     external::External,
+    issuer::Origin,
     watch::{Reason, Watch, access},
 };
 
@@ -28,6 +33,8 @@ pub struct Caller {
     pub(crate) claims: Arc<Claims>,
     /// How its name is known.
     pub(crate) proof: Proof,
+    /// Set if it has shown a token.
+    pub(crate) token: Option<Arc<Origin>>,
     /// Its certificate or token is that of another cluster.
     pub(crate) is_cluster: bool,
     /// The certificate that it showed, if it is trusted here.
@@ -139,6 +146,24 @@ impl Caller {
     /// The name that it has proved; empty when it has none.
     pub fn subject(&self) -> &str {
         &self.claims.subject
+    }
+
+    /// Who it is, for the events that its call writes. The types are Temporal's.
+    pub fn principal(&self) -> Option<Principal> {
+        let kind = match self.proof {
+            Proof::Token => "jwt",
+            Proof::Certificate => "mtls",
+            _ => return None,
+        };
+        Some(Principal {
+            r#type: kind.to_owned(),
+            name: self.claims.subject.clone(),
+        })
+    }
+
+    /// Describes what another cluster needs to accept its token for a worker of the namespace.
+    pub fn token_issuer(&self, namespace: &str) -> Option<TokenIssuer> {
+        Some(self.token.as_ref()?.describe(namespace))
     }
 
     /// Whether its certificate or token is that of another cluster.

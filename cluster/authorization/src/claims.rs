@@ -138,6 +138,19 @@ impl Claims {
         }
     }
 
+    /// Whether the text is a permission that entitles to anything.
+    pub(crate) fn is_permission(text: &str) -> bool {
+        match text.split_once(':') {
+            None | Some(("", _)) => false,
+            Some((_, REPLICATE) | (SYSTEM, GATEWAY)) => true,
+            Some((_, role)) => Role::named(role).is_some_and(|role| role != Role::WORKER),
+        }
+    }
+
+    pub(crate) fn allow_workers(&self, namespace: &str) -> bool {
+        self.allow(Scope::Namespace, Access::Write, namespace)
+    }
+
     /// Whether they entitle to this access. `namespace` counts where the scope is one.
     pub fn allow(&self, scope: Scope, access: Access, namespace: &str) -> bool {
         let mut role = self.system;

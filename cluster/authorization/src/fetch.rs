@@ -1,11 +1,18 @@
 //! Reads the documents that have the keys of tokens.
 
-use std::{fmt, path::PathBuf, str::FromStr, time::Duration};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    str::FromStr,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use cluster_rpc::web::{WebClient, WebError, without_credentials};
-use http::{Request, StatusCode, Uri, header, uri::Scheme};
+use http::{HeaderValue, Request, StatusCode, Uri, header, uri::Scheme};
 use url::Url;
+
+use crate::keys::KeyOptions;
 
 /// How long reading one may take.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -57,23 +64,54 @@ impl fmt::Debug for Source {
 }
 
 impl Source {
-    /// Reads it. Servers prove who they are to those CAs, or to those that this machine trusts when there are none.
-    pub(crate) async fn read(&self, web: &WebClient, trust: &[PathBuf]) -> Result<Bytes, WebError> {
+    /// Whether a bearer token may be sent to it.
+    pub fn is_encrypted(&self) -> bool {
+        matches!(self, Self::Web(uri) if uri.scheme() == Some(&Scheme::HTTPS))
+    }
+
+    pub(crate) async fn read(
+        &self,
+        web: &WebClient,
+        options: &KeyOptions,
+    ) -> Result<Bytes, WebError> {
         match self {
             Self::File(path) => Ok(tokio::fs::read(path).await?.into()),
             Self::Web(uri) => {
-                let client = web.clone().trusting(trust);
-                tokio::time::timeout(WITHIN, get(uri.clone(), &client)).await?
+                let client = web.clone().trusting(&options.trust);
+                let token = match &options.token_file {
+                    Some(file) => Some(bearer_token(file).await?),
+                    None => None,
+                };
+                tokio::time::timeout(WITHIN, get(uri, token, &client)).await?
             }
         }
     }
 }
 
-async fn get(mut uri: Uri, client: &WebClient) -> Result<Bytes, WebError> {
+async fn bearer_token(file: &Path) -> Result<HeaderValue, WebError> {
+    let text = tokio::fs::read_to_string(file).await;
+    let text = text.map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    let mut value = HeaderValue::try_from(format!("Bearer {}", text.trim()))
+        .map_err(|_| format!("{} does not contain a token", file.display()))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// The token is sent only to the server that the configuration names.
+async fn get(
+    source: &Uri,
+    token: Option<HeaderValue>,
+    client: &WebClient,
+) -> Result<Bytes, WebError> {
+    let mut uri = source.clone();
     for _ in 0..=REDIRECTS_MAX {
-        let request = Request::get(&uri)
-            .header(header::ACCEPT, "application/json")
-            .body(Bytes::new())?;
+        let mut request = Request::get(&uri).header(header::ACCEPT, "application/json");
+        if let Some(token) = &token
+            && uri.authority() == source.authority()
+        {
+            request = request.header(header::AUTHORIZATION, token);
+        }
+        let request = request.body(Bytes::new())?;
         let response = client.call(request).await?;
         match (response.status(), response.headers().get(header::LOCATION)) {
             (StatusCode::OK, _) => return Ok(response.into_body()),

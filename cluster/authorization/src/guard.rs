@@ -111,6 +111,7 @@ impl Authorization {
                 Some(_) => Proof::Certificate,
                 None => Proof::None,
             },
+            token: None,
             is_cluster,
             peer: peer.cloned(),
             connection: parts.extensions.get::<Arc<Connection>>().cloned(),
@@ -126,10 +127,11 @@ impl Authorization {
         let Some(header) = parts.headers.get(&self.0.options.header) else {
             return Ok(caller);
         };
-        let claims = self.0.tokens.claims(header.to_str().unwrap_or_default());
-        match claims.await {
-            Ok(claims) => Ok(Caller {
-                claims,
+        let tokens = self.0.tokens.load_full();
+        match tokens.check(header.to_str().unwrap_or_default()).await {
+            Ok(checked) => Ok(Caller {
+                claims: checked.claims,
+                token: Some(checked.origin),
                 proof: Proof::Token,
                 ..caller
             }),

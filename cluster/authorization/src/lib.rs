@@ -13,8 +13,11 @@ mod claims;
 mod external;
 mod fetch;
 mod guard;
+mod issuer;
 mod keys;
+mod stored_keys;
 mod token;
+mod token_rule;
 mod verifier;
 mod watch;
 
@@ -23,11 +26,11 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use cluster_audit::AuditLog;
 use cluster_rpc::{ChannelOptions, Channels, Security, guard::AuthenticatedPeer, web::WebClient};
-use cluster_runtime::{
-    Metrics,
-    task::{TaskKind, Tasks},
-};
+use cluster_runtime::{Metrics, task::Tasks};
+use futures::future::join_all;
+use proto_failover::meridian::failover::v1::TokenIssuer;
 use regex::Regex;
+use schema_store::record::RecordStore;
 
 pub use self::{
     caller::{Caller, CallerSlot},
@@ -35,8 +38,17 @@ pub use self::{
     claims::{BadPattern, Claims, Pattern, Role},
     external::ExternalOptions,
     fetch::{BadSource, Source},
+    issuer::IssuerOptions,
+    keys::KeyOptions,
+    token_rule::{BadRule, TokenRule},
 };
-use self::{external::External, keys::Keys, token::Tokens, watch::Watch};
+use self::{
+    external::External,
+    issuer::Issuer,
+    keys::{KeyDeps, Keys},
+    token::Tokens,
+    watch::Watch,
+};
 
 /// How callers are known, and what that entitles them to.
 #[derive(Clone, Debug)]
@@ -55,6 +67,8 @@ pub struct Options {
     pub audience: Option<String>,
     /// Who must have issued it.
     pub issuer: Option<String>,
+    /// Further issuers of tokens, each with its own keys and rules.
+    pub issuers: Vec<IssuerOptions>,
     /// The header that has the token.
     pub header: String,
     /// What the holders of certificates may do that show no token.
@@ -112,6 +126,7 @@ impl Options {
                 .map(|ca| format!("clusters certified by {ca}")),
         );
         parts.extend(self.certificates.iter().map(CertificateRule::brief));
+        parts.extend(self.issuers.iter().map(IssuerOptions::brief));
         parts.join(", ")
     }
 }
@@ -120,8 +135,27 @@ impl Options {
 #[derive(Clone)]
 pub struct Authorization(Arc<Inner>);
 
+/// What an [`Authorization`] needs of its frontend.
+pub struct AuthorizationDeps<'a> {
+    /// For the connection to the external authorizer.
+    pub security: Security,
+    /// Reads key sets.
+    pub web: WebClient,
+    /// Keeps the key sets of `issuers`.
+    pub store: Arc<dyn RecordStore>,
+    /// Counts refused calls.
+    pub metrics: &'a Metrics,
+    /// Records changes of keys, and refused administrative calls.
+    pub audit: AuditLog,
+    /// Runs the refreshes of the keys.
+    pub tasks: &'a Tasks,
+}
+
 struct Inner {
-    tokens: Tokens,
+    tokens: ArcSwap<Tokens>,
+    /// The issuer of Temporal's keys in the configuration. It is not reloaded.
+    key_provider: Option<Arc<Issuer>>,
+    key_deps: KeyDeps,
     options: Options,
     /// They replace those of `options`.
     certificates: ArcSwap<Vec<CertificateRule>>,
@@ -131,53 +165,76 @@ struct Inner {
 }
 
 impl Authorization {
-    /// Reads the keys and keeps them fresh. When they cannot be read, callers with tokens are refused until they can.
-    /// `is_cluster` says whether a certificate is that of another cluster. Refused calls are counted, and the audit log tells of
-    /// those that matter. `security` is for the way to the external authorizer.
+    /// Reads the keys and keeps them fresh. Tokens are refused until their keys could be read.
+    /// `is_cluster` says whether a certificate is that of another cluster.
     pub async fn start(
         options: Options,
-        security: Security,
-        web: WebClient,
-        metrics: &Metrics,
-        audit: AuditLog,
-        tasks: &Tasks,
+        deps: AuthorizationDeps<'_>,
         is_cluster: impl Fn(&AuthenticatedPeer) -> bool + Send + Sync + 'static,
     ) -> Self {
         let external = options.external.clone().map(|external| {
             let way = ChannelOptions::within_cluster();
-            let channels = Channels::new(web.network().clone(), security, way);
+            let channels = Channels::new(deps.web.network().clone(), deps.security, way);
             Arc::new(External::new(external, channels))
         });
-        let sources = options.key_sources.clone();
-        let keys = Keys::new(sources, options.key_trust.clone(), web, audit.clone());
-        keys.refresh().await;
-        if let Some(every) = options.refresh_interval {
-            let keys = keys.clone();
-            tasks.spawn_restarting(TaskKind::Background, "token-keys", move || {
-                let keys = keys.clone();
-                async move {
-                    loop {
-                        tokio::time::sleep(every).await;
-                        keys.refresh().await;
-                    }
-                }
-            });
+        let key_deps = KeyDeps {
+            web: deps.web,
+            store: deps.store,
+            audit: deps.audit.clone(),
+            tasks: deps.tasks.clone(),
+        };
+        let mut key_provider = None;
+        if !options.key_sources.is_empty() {
+            let key_options = KeyOptions {
+                sources: options.key_sources.clone(),
+                trust: options.key_trust.clone(),
+                token_file: None,
+                refresh_interval: options.refresh_interval,
+            };
+            let keys = Keys::start(key_options, None, &key_deps).await;
+            key_provider = Some(Arc::new(Issuer::of_key_provider(&options, keys)));
         }
-        Self(Arc::new(Inner {
-            tokens: Tokens::new(keys, &options),
-            certificates: ArcSwap::from_pointee(options.certificates.clone()),
-            options,
+        let authorization = Self(Arc::new(Inner {
+            tokens: ArcSwap::from_pointee(Tokens::new(Vec::new())),
+            key_provider,
+            key_deps,
+            certificates: ArcSwap::default(),
+            options: options.clone(),
             is_cluster: Box::new(is_cluster),
-            watch: Arc::new(Watch::new(metrics, audit)),
+            watch: Arc::new(Watch::new(deps.metrics, deps.audit)),
             external,
-        }))
+        }));
+        authorization.set_rules(options).await;
+        authorization
     }
-}
 
-impl Authorization {
-    /// Replaces the rules for certificates, also for the next call on each open connection.
-    pub fn set_certificate_rules(&self, rules: Vec<CertificateRule>) {
-        self.0.certificates.store(Arc::new(rules));
+    /// Replaces the issuers and the rules for certificates, also for the next call on each open
+    /// connection. Ignores the other options.
+    pub async fn set_rules(&self, options: Options) {
+        self.0.certificates.store(Arc::new(options.certificates));
+        let started = options.issuers.into_iter().map(|it| self.start_issuer(it));
+        let mut issuers = join_all(started).await;
+        issuers.extend(self.0.key_provider.clone());
+        self.0.tokens.store(Arc::new(Tokens::new(issuers)));
+    }
+
+    /// An issuer keeps its keys while their sources are unchanged, because those may be down.
+    async fn start_issuer(&self, options: IssuerOptions) -> Arc<Issuer> {
+        let running = self.0.tokens.load_full();
+        let is_same =
+            |it: &&Arc<Issuer>| it.name() == options.name && *it.keys.options() == options.keys;
+        let keys = match running.issuers().iter().find(is_same) {
+            Some(same) => same.keys.clone(),
+            None => Keys::start(options.keys.clone(), Some(&options.name), &self.0.key_deps).await,
+        };
+        Arc::new(Issuer::with_rules(options, keys))
+    }
+
+    /// Describes the issuers, and which of their tokens may run workers in the namespace.
+    pub fn token_issuers(&self, namespace: &str) -> Vec<TokenIssuer> {
+        let tokens = self.0.tokens.load();
+        let issuers = tokens.issuers().iter();
+        issuers.map(|issuer| issuer.describe(namespace)).collect()
     }
 
     /// The header that has the token.

@@ -1,19 +1,21 @@
-//! The claims of a token.
+//! Finds a token's issuer, and remembers the tokens that it has verified.
 
 use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
 
-use jsonwebtoken::{Validation, decode, decode_header, get_current_timestamp};
+use futures::{StreamExt, stream::FuturesUnordered};
+use jsonwebtoken::{dangerous::insecure_decode, errors::ErrorKind, get_current_timestamp};
 use parking_lot::Mutex;
 use proto_ids::maps::HashMap;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::{
-    Claims, Options, Pattern,
-    keys::{Key, Keys},
+    Claims,
+    issuer::{Issuer, Origin},
+    keys::Key,
     verifier,
 };
 
@@ -22,7 +24,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(60);
 /// Most tokens remembered.
 const REMEMBERED_MAX: usize = 1_024;
 /// By how much clocks may differ.
-const LEEWAY_SECONDS: u64 = 60;
+pub(crate) const LEEWAY_SECONDS: u64 = 60;
 
 /// Why a token is worth nothing.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +33,8 @@ pub(crate) enum BadToken {
     Form,
     #[error("the token has no key ID (`kid`)")]
     Keyless,
+    #[error("the token's issuer (`iss`) is not configured in this cluster")]
+    UnknownIssuer,
     #[error("the token is signed with the unknown key {0:?}")]
     UnknownKey(String),
     #[error("the token's signing key does not match its algorithm")]
@@ -41,38 +45,50 @@ pub(crate) enum BadToken {
     Invalid(#[from] jsonwebtoken::errors::Error),
 }
 
-/// Checks tokens.
+/// Checks tokens against one list of issuers. A reload replaces it, with what it remembers.
 pub(crate) struct Tokens {
-    keys: Keys,
-    permissions_claim: String,
-    pattern: Option<Pattern>,
-    audience: Option<String>,
-    issuer: Option<String>,
+    issuers: Vec<Arc<Issuer>>,
     remembered: Mutex<HashMap<String, Checked>>,
 }
 
 /// A token that was found good.
-struct Checked {
-    claims: Arc<Claims>,
+#[derive(Clone)]
+pub(crate) struct Checked {
+    pub claims: Arc<Claims>,
+    pub origin: Arc<Origin>,
     until: Instant,
     key: Weak<Key>,
 }
 
+impl BadToken {
+    /// Whether the token may belong to another issuer with the same `iss` and key id.
+    fn is_of_other_key(&self) -> bool {
+        match self {
+            Self::Invalid(error) => matches!(
+                error.kind(),
+                ErrorKind::InvalidSignature | ErrorKind::InvalidAlgorithm
+            ),
+            Self::Algorithm | Self::UnknownKey(_) => true,
+            _ => false,
+        }
+    }
+}
+
 impl Tokens {
-    pub(crate) fn new(keys: Keys, options: &Options) -> Self {
+    pub(crate) fn new(issuers: Vec<Arc<Issuer>>) -> Self {
         verifier::install();
         Self {
-            keys,
-            permissions_claim: options.permissions_claim.clone(),
-            pattern: options.permissions_pattern.clone(),
-            audience: options.audience.clone(),
-            issuer: options.issuer.clone(),
+            issuers,
             remembered: Mutex::default(),
         }
     }
 
-    /// The claims of a header's token.
-    pub(crate) async fn claims(&self, header: &str) -> Result<Arc<Claims>, BadToken> {
+    pub(crate) fn issuers(&self) -> &[Arc<Issuer>] {
+        &self.issuers
+    }
+
+    /// Checks a header's token.
+    pub(crate) async fn check(&self, header: &str) -> Result<Checked, BadToken> {
         let token = match header.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim(),
             _ => return Err(BadToken::Form),
@@ -81,63 +97,66 @@ impl Tokens {
             && Instant::now() < checked.until
             && checked.key.strong_count() > 0
         {
-            return Ok(checked.claims.clone());
+            return Ok(checked.clone());
         }
-        let checked = self.check(token).await?;
-        let claims = checked.claims.clone();
+        let checked = self.verify(token).await?;
         let mut remembered = self.remembered.lock();
         if remembered.len() >= REMEMBERED_MAX {
             remembered.clear();
         }
-        remembered.insert(token.to_owned(), checked);
-        Ok(claims)
+        remembered.insert(token.to_owned(), checked.clone());
+        Ok(checked)
     }
 
-    async fn check(&self, token: &str) -> Result<Checked, BadToken> {
-        let header = decode_header(token)?;
-        let id = header.kid.ok_or(BadToken::Keyless)?;
-        let Some(key) = self.keys.find(&id).await else {
-            return Err(BadToken::UnknownKey(id));
-        };
-        if key.algorithm.is_some_and(|only| only != header.alg) {
-            return Err(BadToken::Algorithm);
+    /// The first issuer that accepts the token decides its permissions.
+    async fn verify(&self, token: &str) -> Result<Checked, BadToken> {
+        // These only select the keys. The issuer checks them again, with the signature.
+        let unverified = insecure_decode::<Value>(token)?;
+        let id = unverified.header.kid.ok_or(BadToken::Keyless)?;
+        let claimed = unverified.claims["iss"].as_str();
+        let mut candidates = Vec::from_iter(&self.issuers);
+        candidates.retain(|issuer| issuer.may_have_issued(claimed));
+        if candidates.is_empty() {
+            return Err(BadToken::UnknownIssuer);
         }
-        // A token without an end or an audience is taken where none is asked for, as with Temporal.
-        let mut wanted = Validation::new(header.alg);
-        wanted.leeway = LEEWAY_SECONDS;
-        wanted.validate_nbf = true;
-        wanted.required_spec_claims.clear();
-        match &self.audience {
-            Some(audience) => {
-                wanted.set_audience(&[audience]);
-                wanted.required_spec_claims.insert("aud".to_owned());
+        let verify = |issuer: &Arc<Issuer>, key: Arc<Key>| {
+            let (claims, origin) = issuer.verify(token, unverified.header.alg, &key)?;
+            Ok::<_, BadToken>(Checked::new(claims, origin, &key))
+        };
+        let mut refusal = BadToken::UnknownKey(id.clone());
+        // Known keys come first, so that no call waits for the issuer of a lost region.
+        let mut reads = FuturesUnordered::new();
+        for issuer in candidates {
+            match issuer.keys.known(&id).map(|key| verify(issuer, key)) {
+                Some(Ok(checked)) => return Ok(checked),
+                Some(Err(error)) if refusal.is_of_other_key() => refusal = error,
+                Some(Err(_)) => {}
+                None => reads.push(async { Some((&*issuer, issuer.keys.find(&id).await?)) }),
             }
-            None => wanted.validate_aud = false,
         }
-        if let Some(issuer) = &self.issuer {
-            wanted.set_issuer(&[issuer]);
-            wanted.required_spec_claims.insert("iss".to_owned());
+        while refusal.is_of_other_key()
+            && let Some(found) = reads.next().await
+        {
+            match found.map(|(issuer, key)| verify(issuer, key)) {
+                Some(Ok(checked)) => return Ok(checked),
+                Some(Err(error)) => refusal = error,
+                None => {}
+            }
         }
-        let told: Map<String, Value> = decode(token, &key.key, &wanted)?.claims;
-        let subject = told.get("sub").and_then(Value::as_str);
-        let mut claims = Claims {
-            subject: subject.ok_or(BadToken::Subject)?.to_owned(),
-            told: serde_json::to_string(&told).unwrap_or_default(),
-            ..Default::default()
-        };
-        let permissions = told.get(&self.permissions_claim).and_then(Value::as_array);
-        let permissions = permissions.into_iter().flatten().filter_map(Value::as_str);
-        claims.grant(permissions, self.pattern.as_ref());
-        let ends = told.get("exp").and_then(Value::as_f64);
-        let left = ends.map_or(u64::MAX, |ends| {
-            (ends as u64)
-                .saturating_add(LEEWAY_SECONDS)
-                .saturating_sub(get_current_timestamp())
+        Err(refusal)
+    }
+}
+
+impl Checked {
+    fn new(claims: Claims, origin: Origin, key: &Arc<Key>) -> Self {
+        let left = origin.expiry().map_or(u64::MAX, |expiry| {
+            (expiry.saturating_add(LEEWAY_SECONDS)).saturating_sub(get_current_timestamp())
         });
-        Ok(Checked {
+        Self {
             claims: Arc::new(claims),
+            origin: Arc::new(origin),
             until: Instant::now() + TRUSTED_FOR.min(Duration::from_secs(left)),
-            key: Arc::downgrade(&key),
-        })
+            key: Arc::downgrade(key),
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::{process::ExitCode, time::Duration};
 
 use clap::{Args, builder::NonEmptyStringValueParser};
-use proto_failover::meridian::failover::v1::GetStatusRequest;
+use proto_failover::meridian::failover::v1::{Availability, GetStatusRequest};
 use proto_messages::time::duration_to_proto;
 use report::Report;
 use tokio::time::{Instant, timeout};
@@ -48,7 +48,9 @@ pub(crate) async fn run(args: StatusArgs) -> anyhow::Result<ExitCode> {
     }
     let report = read(&args).await?;
     format.print(&report, screen::lines)?;
-    Ok(ExitCode::from(if report.is_protected {
+    // A namespace without a standby has all of its protection also while its cluster is down.
+    let is_down = (report.namespaces.iter()).any(|it| it.wire_availability == Availability::Down);
+    Ok(ExitCode::from(if report.is_protected && !is_down {
         0
     } else {
         REFUSED

@@ -10,6 +10,7 @@ mod action;
 mod adopt;
 mod apply;
 mod authorities;
+mod company_ca;
 mod connect;
 mod converge;
 mod description;

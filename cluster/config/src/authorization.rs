@@ -12,6 +12,8 @@ use crate::{
     yaml::{Content, Entry, Node, Problem},
 };
 
+mod issuers;
+
 /// The token that this cluster shows to others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterTokenConfig {
@@ -36,7 +38,13 @@ pub(super) fn authorization(
     let is_mapped = is_default("claimMapper", given.claim_mapper.as_deref())?;
     match (is_checked, is_mapped) {
         (true, true) => {}
-        (false, false) => return Ok(None),
+        (false, false) if given.issuers.is_empty() => return Ok(None),
+        (false, false) => {
+            return Err(wrong(
+                "authorizer",
+                "must be `default` when `issuers` is set, and so must `claimMapper`; otherwise no token is checked",
+            ));
+        }
         (true, false) => {
             return Err(wrong(
                 "claimMapper",
@@ -83,13 +91,14 @@ pub(super) fn authorization(
         },
         audience: text(&given.audience),
         issuer: text(&given.issuer),
+        issuers: issuers::parse(&given.issuers)?,
         header,
         certificates: certificates.collect::<Result<_, _>>()?,
         cluster_issuer: issuer("clusterIssuer", given.cluster_issuer.as_deref())?,
         external,
     };
     let has_rules = options.external.is_some() || !options.certificates.is_empty();
-    if options.key_sources.is_empty() && !has_rules {
+    if options.key_sources.is_empty() && options.issuers.is_empty() && !has_rules {
         return Err(wrong(
             "jwtKeyProvider.keySourceURIs",
             "lists no keys, and `certificates` grants no permissions, so every call would be denied; configure one of them",
@@ -113,10 +122,15 @@ pub(super) fn check_restrictions(root: &Node) -> Result<(), Problem> {
     else {
         return Ok(());
     };
-    let rules = match child(&section, "certificates").map(|node| node.content) {
-        Some(Content::List(rules)) => rules,
+    let items = |node: &Node, key: &str| match child(node, key).map(|node| node.content) {
+        Some(Content::List(items)) => items,
         _ => Vec::new(),
     };
+    let issuers = items(&section, "issuers");
+    let token_rules = issuers.iter().flat_map(|issuer| items(issuer, "rules"));
+    let claims = token_rules.filter_map(|rule| child(&rule, "claims"));
+    let of_claims = claims.flat_map(|claims| entries(&claims));
+    let rules = items(&section, "certificates");
     let of_section = entries(&section)
         .into_iter()
         .filter(|e| e.key == "clusterIssuer");
@@ -124,6 +138,7 @@ pub(super) fn check_restrictions(root: &Node) -> Result<(), Problem> {
     let of_rules = of_rules.filter(|e| ["issuer", "peer"].contains(&e.key.as_str()));
     match of_section
         .chain(of_rules)
+        .chain(of_claims)
         .find(|entry| entry.value.is_blank())
     {
         Some(blank) => Err(Problem::new(

@@ -15,7 +15,7 @@ mod statsd;
 mod tls;
 
 pub use archival::{Archival, NamespaceDefaults};
-pub use authorization::{Authorization, ExternalAuthorizer};
+pub use authorization::{Authorization, ExternalAuthorizer, TokenIssuer};
 pub use cassandra::Cassandra;
 pub use elasticsearch::Elasticsearch;
 pub use statsd::Statsd;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use cluster_deployments::Deployments;
 use proto_ids::{FailoverVersion, Timestamp};
-use proto_messages::attributes::Aliases;
+use proto_messages::{attributes::Aliases, temporal::api::common::v1::Principal};
 
 use crate::component::activity::Rule;
 
@@ -24,6 +24,8 @@ pub struct DecisionContext<'a> {
     pub limits: &'a Limits,
     /// Source of new ids (runs, branches, requests).
     pub seed: IdSeed,
+    /// The caller that new events record, if the namespace asks for that.
+    pub principal: Option<&'a Principal>,
 }
 
 /// Sixteen random bytes from which a decision derives every id it needs, in a fixed order.

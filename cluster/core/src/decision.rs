@@ -92,7 +92,11 @@ impl<'a> Decision<'a> {
 
     /// An event with these attributes, at the time of the decision.
     pub(crate) fn event(&self, attributes: Attributes) -> HistoryEvent {
-        new_event(attributes, self.now(), self.version)
+        // Here and not when it is written, so that a buffered event never names the worker that flushes it.
+        HistoryEvent {
+            principal: self.ctx.principal.cloned(),
+            ..new_event(attributes, self.now(), self.version)
+        }
     }
 
     /// Writes an event.

@@ -42,6 +42,7 @@ impl ArchivedRun {
         Some(Self {
             location: host
                 .archives
+                .current()
                 .for_reading(Kind::History, &namespace.archival)
                 .transpose()?
                 .map(|location| location.for_workflow(&execution.workflow_id)),
@@ -177,7 +178,7 @@ async fn try_live<T>(
 /// Returns the settings of a new namespace.
 pub(crate) async fn admit_new(host: &Host, mut requested: Archival) -> Result<Archival, Status> {
     if every_host_archives(host) {
-        host.archives.apply_defaults(&mut requested);
+        host.archives.current().apply_defaults(&mut requested);
     }
     admit(host, None, requested).await
 }
@@ -215,7 +216,7 @@ async fn admit(
     let stored = &namespace.map(|n| n.archival.clone()).unwrap_or_default();
     let mut others = host.registry.all();
     others.retain(|other| namespace.is_none_or(|own| own.id != other.id));
-    Box::pin(host.archives.admit(stored, &mut change, &others))
+    Box::pin(host.archives.current().admit(stored, &mut change, &others))
         .await
         .map_err(to_status)?;
     let enables = |kind: Kind| kind.is_requested(&change) && !kind.is_requested(stored);

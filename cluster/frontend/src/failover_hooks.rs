@@ -95,5 +95,6 @@ pub(crate) fn polled_queue(
             deployment_name: deployment.deployment_name,
             build_id: deployment.build_id,
             gateway: gateway.unwrap_or_default().to_owned(),
+            token: None,
         })
 }

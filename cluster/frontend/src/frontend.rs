@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster_archive::Archives;
+use cluster_archive::LiveArchives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::gateway;
@@ -38,7 +38,7 @@ pub(crate) struct Host {
     pub(crate) audit: AuditLog,
     pub(crate) audit_copies: Copies,
     pub(crate) visibility: Arc<dyn VisibilityStore>,
-    pub(crate) archives: Arc<Archives>,
+    pub(crate) archives: LiveArchives,
     pub(crate) outbox: Outbox,
     pub(crate) history: HistoryClient,
     pub(crate) matching: MatchingClient,

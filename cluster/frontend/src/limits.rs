@@ -77,6 +77,12 @@ pub(crate) static HISTORY_PAGE: Key<usize> = Key::new(
 )
 .default_if_zero()
 .per_namespace();
+pub(crate) static PRINCIPAL_PROPAGATION: Key<bool> = Key::new(
+    "frontend.enablePrincipalPropagation",
+    false,
+    "Whether history events record the authenticated caller that caused them.",
+)
+.per_namespace();
 pub(crate) static OPEN_ERRORS: Key<bool> = Key::new(
     "frontend.exposeInternalErrors",
     false,
@@ -306,6 +312,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &VISIBILITY_PAGE,
     &HISTORY_PAGE,
     &OPEN_ERRORS,
+    &PRINCIPAL_PROPAGATION,
     &CONTEXT_METADATA,
     &WORKFLOW_PAUSE,
     &STANDALONE,

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use cluster_archive::Archives;
+use cluster_archive::LiveArchives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_jobs::Jobs;
 use cluster_membership::Membership;
@@ -53,7 +53,7 @@ pub struct FrontendDeps {
     /// Lists and counts.
     pub visibility: Arc<dyn VisibilityStore>,
     /// The archives of closed runs.
-    pub archives: Arc<Archives>,
+    pub archives: LiveArchives,
     /// The queue that other clusters pull namespaces from.
     pub queue: Arc<dyn QueueStore>,
     /// Workflows.

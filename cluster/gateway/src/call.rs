@@ -3,18 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_rpc::{Connection, PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway, guard::is_guarded};
-use cluster_runtime::Env;
+use cluster_rpc::{Connection, PUBLIC_MESSAGE_BYTES_MAX, deadline, gateway};
 use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
 use proto_messages::meridian::history::v1::GatewayAttempt;
 use tokio::time::Instant;
-use tonic::{Code, Status, body::Body};
+use tonic::{Status, body::Body};
 
 use crate::{
-    budget::{CallMemory, Exhausted},
+    budget::CallMemory,
     methods::{Kind, Method},
-    proxy::Proxy,
     routes::{Subject, Target},
     tenants::Tenant,
     wire,
@@ -31,50 +29,16 @@ pub(crate) struct Call {
     pub connection: Option<Arc<Connection>>,
     pub tenant: Arc<Tenant>,
     pub memory: CallMemory,
-    received: Instant,
+    pub received: Instant,
     /// The next attempt, for a write that clusters recognize by an id.
-    attempt: Option<GatewayAttempt>,
-    uri: Uri,
-    headers: HeaderMap,
+    pub attempt: Option<GatewayAttempt>,
+    pub uri: Uri,
+    pub headers: HeaderMap,
     /// As the client has sent it.
-    body: Bytes,
+    pub body: Bytes,
 }
 
 impl Call {
-    /// Reads the request, and admits it to the memory of its connection and its namespace.
-    pub(crate) async fn read(request: Request<Body>, proxy: &Proxy) -> Result<Self, Status> {
-        let (mut head, body) = request.into_parts();
-        let deadline = deadline::timeout_in(&head.headers).map(|timeout| Instant::now() + timeout);
-        let method = Method::at(head.uri.path()).ok_or_else(|| not_served(head.uri.path()))?;
-        gateway::mark(&proxy.name, &mut head.headers, &head.extensions);
-        let refusal = |share: Exhausted| proxy.refusal(share);
-        let mut memory = proxy.open_memory(&head)?;
-        let body = read_body(body, |bytes| memory.grow(bytes).map_err(refusal)).await?;
-        // A malformed request goes to any cluster, which rejects it in the words that SDKs expect.
-        let message = wire::message(&body).unwrap_or_default();
-        let subject = method.subject(&message);
-        if let Subject::Name(text) | Subject::Id(text) = &subject {
-            // In a compressed request, this can be much longer than the body.
-            memory.grow(text.len()).map_err(refusal)?;
-        }
-        let tenant = (proxy.tenants).get(proxy.routes.borrow().namespace_id(&subject));
-        memory.admit(&tenant.memory).map_err(refusal)?;
-        Ok(Self {
-            subject,
-            kind: method.kind(&message),
-            deadline,
-            method,
-            connection: head.extensions.remove(),
-            tenant,
-            memory,
-            received: Instant::now(),
-            attempt: method.is_deduplicated().then(|| first_attempt(&proxy.env)),
-            uri: head.uri,
-            headers: head.headers,
-            body,
-        })
-    }
-
     /// Makes later attempts say that an earlier one may have taken effect.
     pub(crate) fn mark_repeated(&mut self) {
         if let Some(attempt) = &mut self.attempt {
@@ -118,30 +82,6 @@ impl Call {
         *request.headers_mut() = headers;
         request
     }
-}
-
-fn first_attempt(env: &Env) -> GatewayAttempt {
-    let (call_id_high, call_id_low) = env.random.uuid().as_u64_pair();
-    GatewayAttempt {
-        received_time: env.clock.now_nanos(),
-        call_id_high,
-        call_id_low,
-        ..GatewayAttempt::default()
-    }
-}
-
-fn not_served(path: &str) -> Status {
-    // Operator commands would take UNIMPLEMENTED for the response of an older server.
-    let code = if is_guarded(path) {
-        Code::PermissionDenied
-    } else {
-        Code::Unimplemented
-    };
-    let text = format!(
-        "this address is a gateway for clients and workers, and does not serve {path}; connect to \
-         a cluster instead"
-    );
-    Status::new(code, text)
 }
 
 /// Copies the bytes, because a slice would keep the connection's whole read buffer alive. It calls

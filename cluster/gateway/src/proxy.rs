@@ -3,6 +3,7 @@
 //! A write that a cluster could apply twice reaches a cluster at most once.
 
 mod exchange;
+mod intake;
 
 use std::{
     future::pending,
@@ -80,7 +81,7 @@ impl Proxy {
     ) -> Result<Response<Body>, Status> {
         // The request, its reading and the recovery are boxed. A long poll would otherwise keep room
         // for them while it waits.
-        let mut call = Box::pin(Call::read(*{ request }, self)).await?;
+        let mut call = Box::pin(self.read_call(*{ request })).await?;
         let _open = Counted::new(&self.metrics.open);
         let target = {
             let routes = self.routes.borrow();

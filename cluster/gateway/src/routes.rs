@@ -7,6 +7,7 @@ mod frontends;
 mod names;
 #[cfg(test)]
 mod tests;
+mod updates;
 
 use std::{cmp::Reverse, fmt, sync::Arc};
 

@@ -1,18 +1,18 @@
 //! The engine behind all RPCs of the service: the shards, the other services, and the one way to change a run.
 
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Cow, ops::Deref, sync::Arc, time::Duration};
 
 use proto_ids::{
     FormatLevel, NamespaceId, RunKey, Timestamp,
     mutant::{self, Mutant},
 };
-use proto_messages::meridian::history::v1::GatewayAttempt;
-use tonic::Status;
+use proto_messages::{meridian::history::v1::GatewayAttempt, temporal::api::common::v1::Principal};
+use tonic::{Status, metadata::MetadataMap};
 
 use cluster_core::{
     CacheEpoch, DecisionContext, MutableState, Refusal, Request, Rewind, Transition,
 };
-use cluster_rpc::{HistoryClient, MatchingClient, status as statuses};
+use cluster_rpc::{HistoryClient, MatchingClient, origin, status as statuses};
 use cluster_runtime::{
     Metrics, Overload, Settings, SharedClock, Tasks,
     overload::{Class, InFlight},
@@ -60,8 +60,16 @@ pub struct HistoryDeps {
     pub tasks: Tasks,
 }
 
-/// The service's inside, shared by all RPCs.
+/// The service's inside, as one call uses it.
+#[derive(Clone)]
 pub struct Engine {
+    shared: Arc<Shared>,
+    /// The caller that the call's events record.
+    principal: Option<Arc<Principal>>,
+}
+
+/// The state that all calls share.
+pub struct Shared {
     /// Its dependencies.
     pub deps: HistoryDeps,
     /// Queries that wait for a workflow task.
@@ -82,10 +90,18 @@ pub struct Engine {
     pub attempts: AttemptMeters,
 }
 
+impl Deref for Engine {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
 impl Engine {
     /// An engine over these.
-    pub fn new(deps: HistoryDeps) -> Arc<Self> {
-        Arc::new(Self {
+    pub fn new(deps: HistoryDeps) -> Self {
+        let shared = Arc::new(Shared {
             meters: Meters::new(&deps.metrics),
             attempts: AttemptMeters::new(&deps.metrics),
             queries: QueryRegistry::default(),
@@ -95,7 +111,22 @@ impl Engine {
             deliveries: Deliveries::new(deps.registry.clone(), deps.tasks.clone()),
             probe: CommitProbe::start(deps.shards.clone()),
             deps,
-        })
+        });
+        Self {
+            shared,
+            principal: None,
+        }
+    }
+
+    /// Returns the engine for a call with these headers.
+    pub fn for_call(&self, headers: &MetadataMap) -> Cow<'_, Self> {
+        match origin::principal_in(headers) {
+            None => Cow::Borrowed(self),
+            Some(principal) => Cow::Owned(Self {
+                shared: self.shared.clone(),
+                principal: Some(Arc::new(principal)),
+            }),
+        }
     }
 
     /// The moment.
@@ -110,7 +141,8 @@ impl Engine {
             .shards
             .for_workflow(&key.namespace_id, &key.workflow_id)
             .await;
-        shard.map_err(|e| error::status(HistoryError::Shard(e), key))
+        let shard = shard.map_err(|e| error::status(HistoryError::Shard(e), key))?;
+        Ok(shard.on_behalf_of(self.principal.clone()))
     }
 
     /// The same for a task that was sent under this range. Who sent it forgets it once it is answered, so the answer must

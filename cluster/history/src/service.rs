@@ -21,7 +21,7 @@ use crate::{
 /// The history service. Cheap to clone.
 #[derive(Clone)]
 pub struct HistoryService {
-    engine: Arc<Engine>,
+    engine: Engine,
     quota: Arc<ServiceQuota>,
 }
 
@@ -67,7 +67,8 @@ macro_rules! serve {
                 $(let $timeout = timeout_of(request.metadata());)?
                 // Not a helper that takes the future: that would hold and copy it twice.
                 let serving = self.engine.meters.begin(stringify!($method));
-                let answer = $call(&self.engine, request.into_inner() $(, $timeout)?).await;
+                let engine = self.engine.for_call(request.metadata());
+                let answer = $call(&engine, request.into_inner() $(, $timeout)?).await;
                 serving.end(&answer);
                 answer.map(Response::new)
             })*

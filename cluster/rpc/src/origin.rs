@@ -3,15 +3,20 @@
 use std::sync::Arc;
 
 use cluster_audit::{Actor, IDENTITY_HEADER, Proof, REASON_HEADER};
+use prost::Message;
+use proto_messages::temporal::api::common::v1::Principal;
 use tonic::{
     Extensions,
-    metadata::{AsciiMetadataValue, MetadataMap},
+    metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap},
 };
 
 use crate::{guard::AuthenticatedPeer, serve::Connection};
 
 /// Marks the `UpdateNamespace` call that ends a switchover, and holds the new failover version.
 pub const ANNOUNCED_VERSION_HEADER: &str = "meridian-announced-version";
+
+/// Only a frontend sets it, on the requests that it builds for the history service.
+const PRINCIPAL_HEADER: &str = "meridian-principal-bin";
 
 /// The name that a token has proved. Among the extensions of a request that an authorization let in.
 #[derive(Clone, Debug)]
@@ -73,6 +78,17 @@ pub fn tell(actor: &Actor, headers: &mut MetadataMap) {
             headers.insert(name, value);
         }
     }
+}
+
+/// Names the caller that the events of a request to the history service record.
+pub fn set_principal(principal: &Principal, headers: &mut MetadataMap) {
+    let value = BinaryMetadataValue::from_bytes(&principal.encode_to_vec());
+    headers.insert_bin(PRINCIPAL_HEADER, value);
+}
+
+/// Reads what [`set_principal`] has written.
+pub fn principal_in(headers: &MetadataMap) -> Option<Principal> {
+    Principal::decode(headers.get_bin(PRINCIPAL_HEADER)?.to_bytes().ok()?).ok()
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 //! Tells which changes of a configuration file need a restart. A server and `meridian pair` must agree.
 
-/// Returns the text without the value of `global.authorization.certificates`, which is reloaded.
+/// No other key of the file has one of these names, but `namespaceDefaults.archival`, which is reloaded too.
+const RELOADED: [&str; 3] = ["certificates:", "issuers:", "archival:"];
+
+/// Returns the text without the keys that are reloaded.
 ///
 /// It reads lines, because a file with templates is not YAML yet. It recognizes only a key that begins
 /// its line, so any other layout needs a restart.
-pub fn without_certificate_rules(text: &str) -> String {
+pub fn without_reloaded_sections(text: &str) -> String {
     let mut kept = String::new();
     let mut key_indent = None;
     for line in text.lines() {
@@ -15,7 +18,7 @@ pub fn without_certificate_rules(text: &str) -> String {
             *key < indent || is_item || content.is_empty() || content.starts_with('#')
         };
         key_indent.take_if(|key| !is_inside(key));
-        if key_indent.is_none() && content.starts_with("certificates:") {
+        if key_indent.is_none() && RELOADED.iter().any(|key| content.starts_with(key)) {
             key_indent = Some(indent);
         }
         if key_indent.is_none() {
@@ -36,9 +39,11 @@ mod tests {
             "\n    - a\n\n    # b\n    - { c: d,\n        e: f }",
             "\r\n  - a\r",
         ] {
-            let text = format!("authorization:\n  certificates:{rules}\n  audience: x\nlog: y\n");
+            let text = format!(
+                "authorization:\n  certificates:{rules}\n  issuers:{rules}\n  audience: x\narchival:\n  a: b\nlog: y\n"
+            );
             assert_eq!(
-                without_certificate_rules(&text),
+                without_reloaded_sections(&text),
                 "authorization:\n  audience: x\nlog: y\n"
             );
         }

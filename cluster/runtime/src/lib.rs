@@ -2,6 +2,7 @@
 //! live settings, rate limits, logs and metrics. Nothing in this crate knows a word of the domain.
 
 mod beat;
+pub mod causes;
 pub mod clock;
 pub mod config_text;
 pub mod env;

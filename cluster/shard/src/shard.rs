@@ -18,6 +18,7 @@ use proto_ids::{
     FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, WorkflowId,
     maps::HashMap,
 };
+use proto_messages::temporal::api::common::v1::Principal;
 use tokio::time::Instant;
 
 use crate::{
@@ -62,7 +63,22 @@ pub struct Deletion {
 /// A shard this process owns. Cheap to clone; clones are the same shard. After the shard is lost every
 /// method fails, and a new handle has to be asked for.
 #[derive(Clone)]
-pub struct Shard(pub(crate) Arc<ShardInner>, Reveals);
+pub struct Shard(pub(crate) Arc<ShardInner>, Purpose);
+
+/// For whom a handle acts.
+#[derive(Clone)]
+struct Purpose {
+    reveals: Reveals,
+    principal: Option<Arc<Principal>>,
+}
+
+impl Purpose {
+    /// The server's own work.
+    const OWN: Self = Self {
+        reveals: Reveals::Confirmed,
+        principal: None,
+    };
+}
 
 pub(crate) struct ShardInner {
     pub(crate) id: ShardId,
@@ -161,7 +177,7 @@ impl Shard {
                 timeline: Mutex::default(),
                 lost: CancellationToken::new(),
             }),
-            Reveals::Confirmed,
+            Purpose::OWN,
         )
     }
 
@@ -173,14 +189,26 @@ impl Shard {
         self.clone().revealing(Reveals::Unconfirmed)
     }
 
-    pub(crate) fn revealing(self, reveals: Reveals) -> Self {
-        Self(self.0, reveals)
+    pub(crate) fn revealing(mut self, reveals: Reveals) -> Self {
+        self.1.reveals = reveals;
+        self
+    }
+
+    /// Returns a handle whose transactions record this caller in their events.
+    #[must_use]
+    pub fn on_behalf_of(mut self, principal: Option<Arc<Principal>>) -> Self {
+        self.1.principal = principal;
+        self
+    }
+
+    pub(crate) fn principal(&self) -> Option<Arc<Principal>> {
+        self.1.principal.clone()
     }
 
     pub(crate) fn confirmation_gate(&self) -> ConfirmationGate<'_> {
         ConfirmationGate {
             id: self.0.id,
-            reveals: self.1,
+            reveals: self.1.reveals,
             host: &self.0.host,
             queues: &self.0.queues,
             lost: &self.0.lost,
@@ -368,7 +396,7 @@ impl Executable {
     /// Returns the task with its spill queue if its queue in memory has reached `limit`.
     fn enqueue(mut self, limit: usize) -> Option<(SpillKind, Self)> {
         // A task of a replicated write has the handle of that write.
-        self.shard.1 = Reveals::Confirmed;
+        self.shard.1 = Purpose::OWN;
         let dispatcher = self.shard.0.dispatcher.clone();
         match self.task.task.kind.category() {
             Category::Transfer | Category::Timer => {

@@ -10,6 +10,7 @@ use cluster_core::{
 use cluster_shard_state::{QueuedTask, Rescheduled, WorkflowKey};
 use namespaces::{HostView, Namespace, WriteRight};
 use proto_ids::{FailoverVersion, RunId, Timestamp};
+use proto_messages::temporal::api::common::v1::Principal;
 use schema_store::execution::BranchRecord;
 
 use crate::{
@@ -46,6 +47,7 @@ pub struct OwnedDecisionContext {
     clock: i64,
     limits: Arc<Limits>,
     seed: IdSeed,
+    principal: Option<Arc<Principal>>,
 }
 
 /// The condition under which a transaction may write.
@@ -81,6 +83,7 @@ impl OwnedDecisionContext {
             clock: self.clock,
             limits: &self.limits,
             seed: self.seed,
+            principal: self.principal.as_deref(),
         }
     }
 
@@ -157,6 +160,7 @@ impl Txn {
             clock: self.locked.shard.0.ownership.lock().tick(),
             limits: self.limits.clone(),
             seed: IdSeed(self.locked.shard.0.host.deps.env.random.bytes()),
+            principal: self.locked.shard.principal(),
         }
     }
 

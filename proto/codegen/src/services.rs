@@ -412,17 +412,17 @@ pub mod {module}_server {{
         let name = &method.name;
         let streamed = format!("Box::pin(async move {{ service.{name}(r).await }})");
         let message = allocations.index(&method.input_proto_type);
-        let unary = format!(
-            "unary(MessageType(crate::ALLOCATIONS, {}), ",
+        let message = format!(
+            "MessageType(crate::ALLOCATIONS, {})",
             message.expect("a request is a message")
         );
         let (call, handler) = match (method.client_streaming, method.server_streaming) {
             (false, false) => (
-                unary.as_str(),
+                format!("unary({message}, "),
                 format!("async move {{ let called = service.{name}(*{{ r }}); called.await }}"),
             ),
-            (false, true) => ("server_streaming(", streamed),
-            _ => ("streaming(", streamed),
+            (false, true) => (format!("server_streaming({message}, "), streamed),
+            _ => ("streaming(".to_owned(), streamed),
         };
         writeln!(
             out,

@@ -14,6 +14,7 @@ mod rehearsal;
 mod report;
 mod rewrite;
 mod sample;
+mod sample_additions;
 mod source;
 mod survey;
 

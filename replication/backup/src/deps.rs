@@ -1,8 +1,6 @@
 //! The handles that backups and copies use.
 
-use std::sync::Arc;
-
-use cluster_archive::{Archives, uris_overlap};
+use cluster_archive::{LiveArchives, uris_overlap};
 use cluster_audit::AuditLog;
 use cluster_rpc::{HistoryClient, ReplicationClient};
 use cluster_runtime::{Env, Settings, Tasks};
@@ -20,7 +18,7 @@ use crate::{
 #[derive(Clone)]
 pub struct BackupDeps {
     /// The storage providers.
-    pub archives: Arc<Archives>,
+    pub archives: LiveArchives,
     /// Namespaces.
     pub registry: Registry,
     /// Registers, advances and deletes copies.
@@ -56,7 +54,7 @@ impl BackupDeps {
             (!path.is_empty()).then(|| path.into())
         };
         Ok(Objects {
-            store: self.archives.open_backup(uri)?,
+            store: self.archives.current().open_backup(uri)?,
             keys: KeyFile::new(KEY_FILE.name(), path),
         })
     }

@@ -4,6 +4,7 @@
 //! what an earlier one has done. See docs/internals/restores.md.
 
 mod backup;
+mod context;
 mod family;
 mod live;
 mod notes;
@@ -29,6 +30,7 @@ use replication_backup_log::times;
 
 use self::{
     backup::Backup,
+    context::Context,
     family::{Families, Planned},
     run::Workflows,
     verdict::Choice,
@@ -42,26 +44,6 @@ use crate::{
 /// One request has all their histories in memory.
 const WORKFLOWS_MAX: usize = 50_000;
 const WRITES_AT_ONCE: usize = 16;
-
-/// What the steps of one request share.
-struct Context<'a> {
-    deps: &'a BackupDeps,
-    namespace: Arc<Namespace>,
-    /// Just before the mistake.
-    at: Timestamp,
-    report: &'a (dyn Fn(WorkflowRestore) + Sync),
-}
-
-impl Context<'_> {
-    fn report(&self, step: WorkflowRestoreStep, done: usize, total: usize) {
-        (self.report)(WorkflowRestore {
-            step: step.into(),
-            done: done as i64,
-            total: total as i64,
-            ..WorkflowRestore::default()
-        });
-    }
-}
 
 /// Returns the last message, and the outcomes by workflow id.
 pub(crate) async fn restore(

@@ -3,12 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_audit::{Actor, AuditLog, Proof};
+use cluster_authorization::Authorization;
 use cluster_membership::Membership;
 use cluster_probe::Probe;
 use cluster_rpc::origin;
 use futures::future::BoxFuture;
 use namespaces::{Namespace, Registry};
-use proto_failover::meridian::failover::v1::{CertificateFacts, CheckResult};
+use proto_failover::meridian::failover::v1::{AcceptedTokens, CertificateFacts, CheckResult};
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::{ledger::LedgerStore, remotes::Remotes};
@@ -66,6 +67,8 @@ pub struct FailoverDeps {
     pub archival_failures: ArchivalFailures,
     /// Lists the certificates that this process uses.
     pub certificates: Box<dyn Fn() -> Vec<CertificateFacts> + Send + Sync>,
+    /// `None` if this cluster does not authorize calls.
+    pub authorization: Option<Authorization>,
     /// The preflight checks of other components.
     pub target_checks: Vec<TargetCheck>,
 }
@@ -103,6 +106,16 @@ impl FailoverDeps {
             records: self.records.clone(),
             operations: self.operations.clone(),
             audit: self.audit.clone(),
+        }
+    }
+
+    pub(crate) fn accepted_tokens(&self, namespace: &str) -> AcceptedTokens {
+        let authorization = self.authorization.iter();
+        AcceptedTokens {
+            is_unchecked: self.authorization.is_none(),
+            issuers: authorization
+                .flat_map(|it| it.token_issuers(namespace))
+                .collect(),
         }
     }
 

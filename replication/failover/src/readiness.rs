@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::join_all;
 use namespaces::{Namespace, SYSTEM_NAMESPACE};
 use proto_failover::meridian::failover::v1::{
-    ClusterFacts, ClusterStatus, HostStatus, NamespaceSurvey, Readiness, ReadinessState,
-    SurveyClusterRequest, Verdict,
+    AcceptedTokens, ClusterFacts, ClusterStatus, HostStatus, NamespaceSurvey, Readiness,
+    ReadinessState, SurveyClusterRequest, TokenIssuer, Verdict,
 };
 use proto_ids::ClusterName;
 use replication_peer::remotes;
@@ -202,6 +202,14 @@ async fn call(
     }
 }
 
+/// The rules differ by namespace, so a cluster's status has none.
+pub(crate) fn without_rules(mut accepted: AcceptedTokens) -> Vec<TokenIssuer> {
+    for issuer in &mut accepted.issuers {
+        issuer.worker_rules.clear();
+    }
+    accepted.issuers
+}
+
 fn too_slow(cluster: &ClusterName, limit: Duration) -> Status {
     Status::unavailable(format!(
         "cluster {cluster} did not finish its checks within {} s; it or its database is slow",
@@ -226,6 +234,8 @@ impl Surveyed {
                 status.serving.clone_from(&facts.serving);
                 status.gateways.clone_from(&facts.gateways);
                 status.certificates.clone_from(&facts.certificates);
+                status.token_issuers =
+                    without_rules(facts.accepted_tokens.clone().unwrap_or_default());
             }
             Ok(None) => status.error = format!("{} has none of the namespaces yet", self.name),
             Err(error) if error.code() == tonic::Code::PermissionDenied => {

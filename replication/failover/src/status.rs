@@ -85,6 +85,10 @@ pub(crate) async fn report(
     let clusters = with_own_observations(deps, assessment.clusters);
     let namespaces = assessment.namespaces.into_iter().map(|mut judged| {
         (judged.verdicts).retain(|verdict| verdict.state() != ReadinessState::NotReplicated);
+        let witnessed = witness
+            .as_ref()
+            .and_then(|it| it.successors.get(&judged.namespace.id));
+        judged.successor = judged.successor.or_else(|| witnessed.cloned());
         let state = states.get(judged.namespace.name.as_str()).copied();
         let operation = last.operations.get(judged.namespace.id.as_str());
         let (availability, availability_detail) =
@@ -179,6 +183,7 @@ fn with_own_observations(
         serving: Some(deps.probe.report()),
         hosts: survey::hosts(&deps.membership),
         certificates: (deps.certificates)(),
+        token_issuers: readiness::without_rules(deps.accepted_tokens("")),
         gateways,
     };
     clusters.insert(0, own);
@@ -195,7 +200,9 @@ fn problems_of(deps: &FailoverDeps, cluster: &ClusterStatus) -> Vec<Problem> {
         .certificates
         .iter()
         .filter_map(|certificate| problems::of_certificate(&name, certificate, deps.now()));
-    services.chain(certificates).collect()
+    let issuers =
+        (cluster.token_issuers.iter()).filter_map(|issuer| problems::of_issuer(&name, issuer));
+    services.chain(certificates).chain(issuers).collect()
 }
 
 async fn last_operation(

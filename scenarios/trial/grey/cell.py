@@ -16,6 +16,7 @@ from scenarios.harness.wait import until
 from .deployment import APPLICATION, SITES, Deployment, Site, peer_of
 from .faults import FAULTS, Scope, Target
 from .load import Load
+from .screens import Screen
 from .writes import check_results, gaps, longest_pause, writable_share
 
 Side = Literal["active", "standby", "both"]
@@ -65,6 +66,7 @@ class Cell:
         self.fault = FAULTS[fault]
         self.side = side
         self.statuses: list[Status] = []
+        self.screens: list[Screen] = []
 
     async def run(self) -> Outcome:
         active = await self._wait_until_armed()
@@ -89,6 +91,7 @@ class Cell:
             results = await load.close()
         finally:
             evidence |= {"statuses": [asdict(one) for one in self.statuses], "writes": [asdict(one) for one in load.writes]}
+            evidence["screens"] = [asdict(one) for one in self.screens]
             (self.deployment.folder / f"{self.name}.json").write_text(json.dumps(evidence, indent=1))
 
         kinds = [kind for id, kind in (await self._read_operations()).items() if id not in earlier]
@@ -108,6 +111,7 @@ class Cell:
             cause=next(filter(cause.search, reversed(lines)), None),
         )
         outcome.violations = [*check_results(load.writes, results), *self._check(outcome)]
+        outcome.violations += sorted({fault for screen in self.screens for fault in screen.faults(load.writes)})
         if west != east:
             outcome.violations.append("the clusters' histories differ")
         return outcome
@@ -142,7 +146,8 @@ class Cell:
         async def watch(site: Site) -> None:
             while True:
                 await asyncio.sleep(STATUS_INTERVAL_SECONDS)
-                await self._read_status(site)
+                _, screen = await asyncio.gather(self._read_status(site), self.deployment.screen(site))
+                self.screens.extend(filter(None, [screen]))
 
         first = len(self.statuses)
         async with asyncio.TaskGroup() as tasks:

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import subprocess
+import time
 import sys
 import urllib.request
 from collections.abc import Mapping, Sequence
@@ -20,6 +21,7 @@ from scenarios.harness.wait import until
 
 from .network import Network, both_ways
 from .worker import connect
+from .screens import Screen
 
 HERE = Path(__file__).resolve().parent
 # The machine of the clients, the worker, the pair's HAProxy and the operator.
@@ -121,6 +123,12 @@ class Deployment:
         report = json.loads(result.stdout or "{}")
         return report if "namespaces" in report else None
 
+    async def screen(self, site: Site) -> Screen | None:
+        """Returns the text of `meridian status`, or None if the site does not respond."""
+        began = time.time()
+        result = await command(self.binary, *self._arguments(site, "status", "text"))
+        return Screen(site.name, began, result.returncode, result.stdout) if result.stdout else None
+
     async def etcdctl(self, *words: str, value: bytes = b"") -> subprocess.CompletedProcess[bytes]:
         endpoints = ",".join(f"https://{WITNESS}:{port}" for port in WITNESS_PORTS)
         tls = ["--cacert=ca.pem", "--cert=operator.pem", "--key=operator.key"]
@@ -130,9 +138,9 @@ class Deployment:
     async def client(self, machine: str) -> Client:
         return await connect(f"{machine}:7233", NAMESPACE, self.pair / "client")
 
-    def _arguments(self, site: Site, words: str) -> list[str]:
+    def _arguments(self, site: Site, words: str, output: str = "json") -> list[str]:
         profile = [f"--config-file={self.pair}/temporal.toml", f"--profile={site.name}"]
-        return [*words.split(), f"--namespace={NAMESPACE}", *profile, "--output=json"]
+        return [*words.split(), f"--namespace={NAMESPACE}", *profile, f"--output={output}"]
 
     async def _describe(self) -> None:
         """Adds the hosts and the members of etcd to pair.toml, and generates their files."""

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_runtime::terminal::counted;
+use cluster_runtime::{causes::ShownCauses, terminal::counted};
 use proto_failover::meridian::failover::v1::{Availability, ReadinessState};
 
 use super::report::{Cluster, Event, Namespace, Report};
-use crate::output;
+use crate::{output, readiness::Readiness};
 
 const GROUPS_SHOWN: usize = 8;
 const PROBLEMS_SHOWN: usize = 6;
@@ -15,15 +15,16 @@ const SERVICE_COUNT: usize = 4;
 
 pub(super) fn lines(report: &Report) -> Vec<String> {
     let groups = group(&report.namespaces);
+    let causes = &mut ShownCauses::default();
     let mut sections = vec![
         Vec::from_iter(availability(report).into_iter().chain([headline(report)])),
         namespace_table(&groups),
-        site_table(report),
+        site_table(report, causes),
         backups(report),
         copies(report),
-        problems(report),
-        last_event(report),
-        next_steps(&groups),
+        problems(report, causes),
+        last_event(report, causes),
+        next_steps(&groups, causes),
     ];
     sections.retain(|section| !section.is_empty());
     sections.join(&String::new())
@@ -90,16 +91,19 @@ fn group(namespaces: &[Namespace]) -> Vec<Vec<&Namespace>> {
 }
 
 fn cells(one: &Namespace) -> Vec<String> {
-    let standbys = Vec::from_iter(
-        one.standbys
-            .iter()
-            .filter_map(|standby| standby.to.as_deref())
-            // This cluster has missed the failover to it.
-            .filter(|standby| *standby != one.active),
-    );
+    // This cluster has missed the failover to that standby.
+    let is_outdated = |standby: &&Readiness| standby.to.as_ref() == Some(&one.active);
+    let standbys = Vec::from_iter(one.standbys.iter().filter_map(|standby| {
+        if is_outdated(&standby) {
+            Some(standby.from.as_str())
+        } else {
+            standby.to.as_deref()
+        }
+    }));
     let unready = one
         .standbys
         .iter()
+        .filter(|standby| !is_outdated(standby))
         .filter(|standby| !standby.is_ready || standby.wire_state < ReadinessState::Warning);
     let states = Vec::from_iter(
         one.automatic_state
@@ -146,7 +150,14 @@ fn namespace_table(groups: &[Vec<&Namespace>]) -> Vec<String> {
     lines
 }
 
-fn site_table(report: &Report) -> Vec<String> {
+fn site_table(report: &Report, causes: &mut ShownCauses) -> Vec<String> {
+    let errors = report.clusters.iter().map(|cluster| &cluster.error);
+    for error in errors
+        .chain(report.witness.iter().map(|it| &it.error))
+        .flatten()
+    {
+        causes.shorten(error);
+    }
     let clusters = report.clusters.iter().map(|cluster| {
         let here = if cluster.name == report.cluster {
             " (here)"
@@ -250,26 +261,19 @@ fn copies(report: &Report) -> Vec<String> {
     titled("Copies", shown.chain(omitted(more)))
 }
 
-fn problems(report: &Report) -> Vec<String> {
-    let shown = report
-        .problems
-        .iter()
-        .take(PROBLEMS_SHOWN)
-        .map(|problem| format!("  {}", problem.detail));
-    titled(
-        "Problems",
-        shown.chain(omitted(
-            report.problems.len().saturating_sub(PROBLEMS_SHOWN),
-        )),
-    )
+fn problems(report: &Report, causes: &mut ShownCauses) -> Vec<String> {
+    let shown = report.problems.iter().take(PROBLEMS_SHOWN);
+    let shown = shown.filter_map(|problem| Some(format!("  {}", causes.shorten(&problem.detail)?)));
+    let more = report.problems.len().saturating_sub(PROBLEMS_SHOWN);
+    titled("Problems", shown.chain(omitted(more)))
 }
 
-fn last_event(report: &Report) -> Vec<String> {
+fn last_event(report: &Report, causes: &mut ShownCauses) -> Vec<String> {
     let event = report.last_event.iter().flat_map(describe);
     let error = report
         .events_error
         .iter()
-        .map(|error| format!("  some events could not be read: {error}"));
+        .filter_map(|error| causes.shorten(&format!("  some events could not be read: {error}")));
     titled("Last event", event.chain(error))
 }
 
@@ -304,21 +308,27 @@ fn describe(event: &Event) -> Vec<String> {
     [summary].into_iter().chain(causes).collect()
 }
 
-fn next_steps(groups: &[Vec<&Namespace>]) -> Vec<String> {
+fn next_steps(groups: &[Vec<&Namespace>], causes: &mut ShownCauses) -> Vec<String> {
     let mut lines = Vec::new();
     for group in groups.iter().take(GROUPS_SHOWN) {
         let Some(cause) = &group[0].cause else {
             continue;
         };
-        lines.push(format!("  {}: {cause}", names(group)));
+        let new = causes.shorten(cause);
+        lines.push(format!(
+            "  {}: {}",
+            names(group),
+            new.as_deref().unwrap_or("see above")
+        ));
         // Whether writes continue, or a takeover is coming, decides how urgent the remedy is.
         let automatic = group[0]
             .automatic_detail
             .iter()
-            .filter(|detail| !cause.contains(*detail));
+            .filter(|detail| !cause.contains(*detail))
+            .filter_map(|detail| causes.shorten(detail));
         lines.extend(
             automatic
-                .chain(&group[0].remedy)
+                .chain(group[0].remedy.clone())
                 .map(|line| format!("    {line}")),
         );
     }

@@ -1,5 +1,7 @@
 //! Refuses an edit of the description that would lock an application out. Pure.
 
+use std::iter;
+
 use anyhow::{bail, ensure};
 
 use super::{description::Description, observed::Observed};
@@ -32,12 +34,12 @@ pub(super) fn check_kept(
     observed: &Observed,
 ) -> anyhow::Result<()> {
     let has_silent_site = observed.clusters.len() < before.sites.len();
+    let exists = |name: &str| has_silent_site || name == "*" || observed.namespace(name).is_some();
     let clients = after.all_clients();
     for old in before.all_clients() {
         let new = clients.iter().find(|it| it.name == old.name);
         let is_lost = |name: &&String| {
-            let exists = has_silent_site || *name == "*" || observed.namespace(name).is_some();
-            exists && new.is_none_or(|new| new.role < old.role || !new.covers(name))
+            exists(name) && new.is_none_or(|new| new.role < old.role || !new.covers(name))
         };
         let lost = Vec::from_iter(old.namespaces.iter().filter(is_lost).map(String::as_str));
         ensure!(
@@ -48,10 +50,38 @@ pub(super) fn check_kept(
             lost.join(", ")
         );
     }
+    for old in &before.issuers {
+        for (rule, name) in old
+            .rules
+            .iter()
+            .flat_map(|it| iter::repeat(it).zip(&it.namespaces))
+        {
+            ensure!(
+                !exists(name) || after.issuers.iter().any(|new| new.keeps(old, rule, name)),
+                "the tokens of {} with {:?} may lose their {} access to {name}. {REMEDY}",
+                old.name,
+                rule.claims,
+                rule.role.name()
+            );
+        }
+    }
+    for old in &before.sites {
+        let new = after.site(&old.name).map_or(old.ports, |it| it.ports);
+        ensure!(
+            (old.ports.grpc, old.ports.http) == (new.grpc, new.http),
+            "the clients of {} would have to use another port. {REMEDY}",
+            old.name
+        );
+    }
     let has_gateways = has_silent_site || observed.gateways().any(|it| it.is_connected);
     ensure!(
         before.gateway.is_none() || after.gateway.is_some() || !has_gateways,
         "the gateways' certificate would be revoked, while clients may still use them. {REMEDY}"
+    );
+    let (old, new) = (before.gateway_ports, after.gateway_ports);
+    ensure!(
+        (old.grpc, old.http) == (new.grpc, new.http) || !has_gateways,
+        "the clients of the gateways would have to use another port. {REMEDY}"
     );
     Ok(())
 }

@@ -94,6 +94,9 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
     let namespace = text(&profiles, &format!("/profile/{}/namespace", master.name))?;
     let mut description = Description {
         clients: Vec::new(),
+        issuers: Vec::new(),
+        witness_port: None,
+        gateway_ports: Default::default(),
         failover_version_increment: number(
             &master.config,
             "/clusterMetadata/failoverVersionIncrement",
@@ -224,6 +227,7 @@ impl Folder {
         Ok(Site {
             name: name.clone(),
             address: address.to_owned(),
+            ports: Default::default(),
             peer_address: None,
             other_names,
             database: database(&self.config["persistence"]["datastores"]["default"]["sql"])

@@ -5,6 +5,7 @@
 //! `ca.previous` has CAs that are only trusted, so the folders alone determine the phase.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
@@ -14,6 +15,7 @@ use certs::{Leaf, Peer};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 
 use super::{
+    company_ca::{self, CompanyCas},
     description::{Description, Site, host_of},
     disk::{names_in, read, remove, rename},
 };
@@ -65,17 +67,30 @@ pub(super) struct Credentials {
 pub(super) struct Trust {
     pub certificates: String,
     pub revoked: String,
-    /// Matches the subject of every generation, so that a replacement needs no restart.
+    /// Matches the subject of every generation. It is escaped for a quoted YAML string.
     pub subject_pattern: String,
 }
 
 impl Authorities {
-    /// For a new pair. The first certificate of each CA creates it.
-    pub(super) fn new(root: &Path, operator: Operator) -> Self {
-        Self {
-            root: root.to_owned(),
-            operator,
+    /// Creates the CAs of a new pair, or copies the company's.
+    pub(super) fn create(
+        root: &Path,
+        operator: Operator,
+        company: &CompanyCas,
+    ) -> anyhow::Result<Self> {
+        let signing = root.join(SIGNING);
+        fs::create_dir_all(&signing)
+            .with_context(|| format!("cannot create {}", signing.display()))?;
+        for ca in [CLUSTERS, CLIENTS] {
+            match source_of(ca, company) {
+                Some(source) => company_ca::import(source, &signing.join(ca))?,
+                None => {
+                    certs::issue::create_authority(&signing.join(ca), &format!("Meridian {ca} CA"))?
+                }
+            }
         }
+        check_distinct(&[&signing])?;
+        Self::open(root, operator)
     }
 
     /// For an existing pair, whose missing CA must not be replaced by accident.
@@ -85,7 +100,10 @@ impl Authorities {
         {
             rename(&root.join(NEXT), &root.join(SIGNING))?;
         }
-        let authorities = Self::new(root, operator);
+        let authorities = Self {
+            root: root.to_owned(),
+            operator,
+        };
         for ca in [CLUSTERS, CLIENTS] {
             ensure!(
                 authorities.folder(ca).join("ca.key").exists(),
@@ -105,11 +123,12 @@ impl Authorities {
         }
     }
 
-    /// Begins the next phase. Every holder must have loaded the files of this one.
-    pub(super) fn advance(&self) -> anyhow::Result<()> {
+    /// Begins the next phase. Every holder must have loaded the files of this one. Only the first
+    /// phase reads `company`.
+    pub(super) fn advance(&self, company: &CompanyCas) -> anyhow::Result<()> {
         let path = |name: &str| self.root.join(name);
         match self.phase() {
-            Phase::Settled => self.create_successors(),
+            Phase::Settled => self.create_successors(company),
             Phase::Trusting => {
                 rename(&path(SIGNING), &path(PREVIOUS))?;
                 rename(&path(NEXT), &path(SIGNING))
@@ -121,17 +140,25 @@ impl Authorities {
         }
     }
 
-    fn create_successors(&self) -> anyhow::Result<()> {
+    fn create_successors(&self, company: &CompanyCas) -> anyhow::Result<()> {
         let unfinished = self.root.join(NEXT).with_added_extension("new");
         remove(&unfinished)?;
         fs::create_dir(&unfinished)
             .with_context(|| format!("cannot create {}", unfinished.display()))?;
         for ca in names_in(&self.root.join(SIGNING))? {
-            if self.folder(&ca).is_dir() {
-                let name = format!("{}{SUCCESSOR}", self.first_name(&ca)?);
+            if let Some(source) = source_of(&ca, company) {
+                company_ca::import(source, &unfinished.join(&ca))?;
+            } else if self.folder(&ca).is_dir() {
+                ensure!(
+                    !company_ca::is_in(&self.folder(&ca)),
+                    "the CA of the {ca} is your company's; name its successor with --{}-ca DIR",
+                    ca.trim_end_matches('s')
+                );
+                let name = format!("{}{SUCCESSOR}", first_name(&self.folder(&ca))?);
                 certs::issue::create_authority(&unfinished.join(&ca), &name)?;
             }
         }
+        check_distinct(&[&self.root.join(SIGNING), &unfinished])?;
         rename(&unfinished, &self.root.join(NEXT))
     }
 
@@ -140,8 +167,13 @@ impl Authorities {
         let issued = self
             .operator
             .issue(&self.folder(&holder.ca), &holder.name, &holder.leaf)?;
+        let mut certificate = read(&issued.certificate)?;
+        // With the chain, a client that trusts the company's root needs no file of the pair.
+        if company_ca::is_in(&self.folder(&holder.ca)) {
+            certificate += &read(&issued.ca)?;
+        }
         Ok(Credentials {
-            certificate: read(&issued.certificate)?,
+            certificate,
             key: read(&issued.key)?,
         })
     }
@@ -172,8 +204,7 @@ impl Authorities {
         let mut trust = Trust {
             certificates: String::new(),
             revoked: String::new(),
-            // The name has only letters, digits and spaces, so it is a pattern of itself.
-            subject_pattern: format!("CN={}({SUCCESSOR} .*)?", self.first_name(ca)?),
+            subject_pattern: self.subject_pattern(ca)?,
         };
         for folder in self.generations(ca) {
             let list = folder.join("ca.crl");
@@ -222,12 +253,23 @@ impl Authorities {
             .collect()
     }
 
-    /// Returns the common name of the CA's first generation.
-    fn first_name(&self, ca: &str) -> anyhow::Result<String> {
-        let name = holder_of(&self.folder(ca).join("ca.pem"))?
-            .common_name
-            .unwrap_or_default();
-        Ok(lineage(&name).to_owned())
+    /// The pair's own CAs share one pattern, so that their replacement needs no restart.
+    fn subject_pattern(&self, ca: &str) -> anyhow::Result<String> {
+        let mut patterns = BTreeSet::new();
+        for folder in self.generations(ca) {
+            patterns.insert(if company_ca::is_in(&folder) {
+                literal_pattern(&holder_of(&folder.join("ca.pem"))?.subject)
+            } else {
+                // The name has only letters, digits and spaces, so it is a pattern of itself.
+                format!("CN={}({SUCCESSOR} .*)?", first_name(&folder)?)
+            });
+        }
+        let patterns = Vec::from_iter(patterns);
+        Ok(match patterns.as_slice() {
+            [only] => only.clone(),
+            // Without the anchor, a subject that begins like another would match only that one.
+            _ => format!("({})$", patterns.join("|")),
+        })
     }
 }
 
@@ -306,6 +348,48 @@ impl Holder {
             leaf: Leaf::new(name).hosts(hosts),
         }
     }
+}
+
+fn source_of<'a>(ca: &str, company: &'a CompanyCas) -> Option<&'a Path> {
+    match ca {
+        CLUSTERS => company.cluster_ca.as_deref(),
+        CLIENTS => company.client_ca.as_deref(),
+        _ => None,
+    }
+}
+
+/// Rules and revocation lists identify a CA by its subject.
+fn check_distinct(generations: &[&Path]) -> anyhow::Result<()> {
+    let mut subjects = BTreeSet::new();
+    for generation in generations {
+        for ca in [CLUSTERS, CLIENTS] {
+            let subject = holder_of(&generation.join(ca).join("ca.pem"))?.subject;
+            ensure!(
+                subjects.insert(subject.clone()),
+                "two CAs have the subject {subject:?}; the clusters' CA, the clients' CA and their \
+                 successors each need their own"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Returns the common name of the first generation of one of the pair's own CAs.
+fn first_name(folder: &Path) -> anyhow::Result<String> {
+    let name = holder_of(&folder.join("ca.pem"))?.common_name;
+    Ok(lineage(&name.unwrap_or_default()).to_owned())
+}
+
+/// Returns a pattern for exactly this text, of characters that neither YAML nor a template reads.
+fn literal_pattern(text: &str) -> String {
+    let escape = |c: char| {
+        if c.is_ascii_alphanumeric() || " =,-_".contains(c) {
+            c.to_string()
+        } else {
+            format!("\\\\U{:08X}", u32::from(c))
+        }
+    };
+    text.chars().map(escape).collect()
 }
 
 pub(super) fn exist_in(root: &Path) -> bool {

@@ -1,9 +1,10 @@
 //! `pair.toml`, from which every other file of a pair is generated.
 //!
 //! The texts of a checked description contain no character that YAML, TOML, a shell or a certificate
-//! pattern would interpret, so templates can insert them between quotes. Paths are the exception.
+//! pattern would interpret, so templates can insert them between quotes. Paths and
+//! issuers are the exception.
 
-use std::{collections::BTreeSet, net::Ipv4Addr, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, net::Ipv4Addr, num::NonZeroU16, path::PathBuf, time::Duration};
 
 use anyhow::anyhow;
 use cluster_cli_connection::TlsFiles;
@@ -15,16 +16,18 @@ mod backups;
 mod check;
 mod clients;
 mod database;
+mod issuers;
+mod ports;
 mod text;
 
 pub(super) use backups::Backups;
 pub(super) use check::namespace_name;
 pub(super) use clients::Client;
 pub(super) use database::Database;
+pub(super) use issuers::Issuer;
+pub(super) use ports::{GatewayPorts, SitePorts};
 
 pub(super) const FILE: &str = "pair.toml";
-pub(super) const FRONTEND_PORT: u16 = 7233;
-pub(super) const GATEWAY_PORT: u16 = 7240;
 pub(super) const WITNESS_PORT: u16 = 7230;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -33,11 +36,14 @@ pub(super) struct Description {
     pub failover_version_increment: i64,
     /// The host of `meridian witness`.
     pub witness: Option<String>,
+    pub witness_port: Option<NonZeroU16>,
     /// The members of an etcd witness, as HOST:PORT.
     #[serde(default)]
     pub etcd: Vec<String>,
     /// The host under which clients reach the gateways.
     pub gateway: Option<String>,
+    #[serde(default)]
+    pub gateway_ports: GatewayPorts,
     pub balancer: Option<String>,
     #[serde(default)]
     pub helm: bool,
@@ -46,6 +52,8 @@ pub(super) struct Description {
     pub namespaces: Vec<Namespace>,
     #[serde(default, rename = "client")]
     pub clients: Vec<Client>,
+    #[serde(default, rename = "issuer")]
+    pub issuers: Vec<Issuer>,
     /// One or two. The first is the master cluster.
     #[serde(rename = "site")]
     pub sites: Vec<Site>,
@@ -85,6 +93,8 @@ pub(super) struct Site {
     pub name: String,
     /// The DNS name or IPv4 address at which others reach its frontends.
     pub address: String,
+    #[serde(default)]
+    pub ports: SitePorts,
     /// Where the other site calls it, as HOST:PORT, if that is a proxy.
     pub peer_address: Option<String>,
     /// Further hosts for its certificate.
@@ -190,12 +200,16 @@ impl Description {
         hosts
     }
 
+    pub(super) fn port_of_witness(&self) -> u16 {
+        self.witness_port.map_or(WITNESS_PORT, NonZeroU16::get)
+    }
+
     /// Returns each member of the witness as HOST:PORT, or nothing if there is no witness.
     pub(super) fn witness_members(&self) -> Vec<String> {
         let own = self
             .witness
             .iter()
-            .map(|host| format!("{host}:{WITNESS_PORT}"));
+            .map(|host| format!("{host}:{}", self.port_of_witness()));
         own.chain(self.etcd.iter().cloned()).collect()
     }
 }
@@ -225,7 +239,7 @@ impl Protection {
 
 impl Site {
     pub(super) fn frontend(&self) -> String {
-        format!("{}:{FRONTEND_PORT}", self.address)
+        format!("{}:{}", self.address, self.ports.grpc)
     }
 
     pub(super) fn address_for_peer(&self) -> String {
@@ -279,6 +293,12 @@ fn whole_seconds<'de, D: Deserializer<'de>>(text: D) -> Result<Option<Duration>,
         return Err(Error::custom("expected whole seconds, such as 30s or 5m"));
     }
     Ok(Some(duration))
+}
+
+/// Whether it is an absolute path of plain words.
+fn is_plain_path(path: &str) -> bool {
+    let is_plain = |part: &str| is_word(part) && part != "." && part != "..";
+    (path.strip_prefix('/')).is_some_and(|path| path.split('/').all(is_plain))
 }
 
 fn is_word(text: &str) -> bool {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     authorities::{Authorities, CLIENTS, CLUSTERS, Credentials, GATEWAY, Holder, Trust, WITNESS},
-    description::{Description, Site, Temporal},
+    description::{Description, Issuer, Site, Temporal},
     disk,
     render::{self, SETTINGS_HEADER, Values},
 };
@@ -45,7 +45,6 @@ pub(super) fn generate(
     authorities: &Authorities,
 ) -> anyhow::Result<Files> {
     let operator = authorities.credentials(&Holder::operator())?;
-    // In a new pair, these create the CAs.
     let mut clients = Vec::new();
     for client in description.all_clients() {
         let own = authorities.credentials(&Holder::client(&client.name))?;
@@ -240,6 +239,11 @@ impl Generator<'_> {
             let rule = values.fill(GATEWAY_RULE);
             let section = values.fill(GATEWAY_VALUES);
             values = values.with("gateway_rule", rule).with("gateway", section);
+        }
+        if !self.description.issuers.is_empty() {
+            let items = Vec::from_iter(self.description.issuers.iter().map(Issuer::to_yaml));
+            let list = format!("issuers:\n{}", items.join("\n")).replace('\n', "\n  ");
+            values = values.with("issuers", list);
         }
         let authorization = values.fill(AUTHORIZATION);
         values.with("authorization", authorization)

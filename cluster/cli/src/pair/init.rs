@@ -16,9 +16,8 @@ use serde::Serialize;
 
 use super::{
     authorities::{Authorities, GATEWAY, WITNESS},
-    description::{
-        self, Backups, Database, Description, GATEWAY_PORT, Namespace, Protection, Site,
-    },
+    company_ca::CompanyCas,
+    description::{self, Backups, Database, Description, Namespace, Protection, Site},
     directory::Directory,
     files::{self, BALANCER},
     from_temporal::{self, TemporalArgs},
@@ -73,6 +72,9 @@ pub struct InitArgs {
     /// Encrypt backups with the keys in this file, which you put on every host of both sites.
     #[arg(long, value_name = "PATH", requires = "backup_storage")]
     pub backup_key_file: Option<String>,
+    /// Your own CAs.
+    #[command(flatten)]
+    pub company: CompanyCas,
     /// Write values and secrets for the Helm chart instead of configuration files.
     #[arg(long)]
     pub helm: bool,
@@ -98,7 +100,7 @@ struct PairFiles {
 pub(super) async fn run(args: &InitArgs) -> anyhow::Result<ExitCode> {
     let mut description = describe(args)?;
     from_temporal::add(&args.temporal, &mut description).await?;
-    let report = create(&args.dir, &description)?;
+    let report = create(&args.dir, &description, &args.company)?;
     args.output.print(&report, |report| {
         let (count, directory) = (report.files.len(), &report.directory);
         let mut lines = vec![format!("wrote {count} files to {directory}. Next:")];
@@ -135,6 +137,7 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         .map(|(site, initial_failover_version)| Site {
             name: site.cluster.clone(),
             address: site.host.clone(),
+            ports: Default::default(),
             peer_address: None,
             other_names: Vec::new(),
             database: databases.remove(site.cluster.as_str()).unwrap_or_default(),
@@ -149,6 +152,9 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
     };
     let description = Description {
         clients: Vec::new(),
+        issuers: Vec::new(),
+        witness_port: None,
+        gateway_ports: Default::default(),
         failover_version_increment: FAILOVER_VERSION_INCREMENT,
         witness: args.witness.clone(),
         etcd: Vec::new(),
@@ -169,7 +175,11 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
 }
 
 /// Creates the directory with all its files, and removes it again after a failure.
-fn create(dir: &Path, description: &Description) -> anyhow::Result<PairFiles> {
+fn create(
+    dir: &Path,
+    description: &Description,
+    company: &CompanyCas,
+) -> anyhow::Result<PairFiles> {
     match fs::DirBuilder::new().mode(0o700).create(dir) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => bail!(
             "{} already exists, and nothing was changed; name a new directory with --dir",
@@ -178,12 +188,12 @@ fn create(dir: &Path, description: &Description) -> anyhow::Result<PairFiles> {
         created => created.with_context(|| format!("cannot create {}", dir.display()))?,
     }
     // The first error is the one to report. A leftover directory is reported by the next attempt.
-    fill(dir, description).inspect_err(|_| drop(fs::remove_dir_all(dir)))
+    fill(dir, description, company).inspect_err(|_| drop(fs::remove_dir_all(dir)))
 }
 
-fn fill(dir: &Path, description: &Description) -> anyhow::Result<PairFiles> {
+fn fill(dir: &Path, description: &Description, company: &CompanyCas) -> anyhow::Result<PairFiles> {
     let mut directory = Directory::open(dir)?;
-    let authorities = Authorities::new(dir, Operator::default());
+    let authorities = Authorities::create(dir, Operator::default(), company)?;
     let mut written = vec![directory.describe(description)?];
     written.extend(directory.update(files::generate(description, &authorities)?)?);
     Ok(PairFiles {
@@ -215,7 +225,8 @@ fn next_steps(directory: &Directory, description: &Description) -> anyhow::Resul
         } else {
             steps.start(GATEWAY, host)
         };
-        texts.push(format!("{start}; clients connect to {host}:{GATEWAY_PORT}"));
+        let port = description.gateway_ports.grpc;
+        texts.push(format!("{start}; clients connect to {host}:{port}"));
     }
     texts.push(format!("give {} to clients and workers", path("client")));
     if description.temporal.is_some() {
@@ -246,9 +257,10 @@ fn next_steps(directory: &Directory, description: &Description) -> anyhow::Resul
         ));
     }
     texts.push(format!(
-        "for the console at https://{}:7243/console, trust {} in your browser, and import the \
+        "for the console at https://{}:{}/console, trust {} in your browser, and import the \
          result of: openssl pkcs12 -export -in {} -inkey {} -out operator.p12",
         description.master().address,
+        description.master().ports.http,
         path("operator/ca.pem"),
         path("operator/operator.pem"),
         path("operator/operator.key")

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::description::{
-    Backups, Database, Description, GATEWAY_PORT, Site, Temporal, WITNESS_PORT, host_of,
-};
+use super::description::{Backups, Database, Description, GatewayPorts, Site, Temporal, host_of};
 
 const SCRIPT: &str = include_str!("templates/start.sh.in");
 const UNIT: &str = include_str!("templates/meridian.service");
@@ -25,6 +23,9 @@ impl Values {
         Self::default()
             .with("name", &site.name)
             .with("host", &site.address)
+            .with("grpc_port", site.ports.grpc)
+            .with("http_port", site.ports.http)
+            .with("metrics_port", site.ports.metrics)
             .with("master", &description.master().name)
             .with("version", site.initial_failover_version)
             .with("increment", description.failover_version_increment)
@@ -114,7 +115,7 @@ impl Values {
         // Temporal forwards the completions of Nexus operations to this address.
         let values = self.with(
             "http_address",
-            format!(", httpAddress: \"{}:7243\"", site.address),
+            format!(", httpAddress: \"{}:{}\"", site.address, site.ports.http),
         );
         if temporal.ca_file.is_none() {
             return values.with(
@@ -255,8 +256,9 @@ fi"#,
 pub(super) fn witness_script(description: &Description) -> String {
     let mut sites = Vec::from_iter(description.sites.iter().map(|site| site.name.as_str()));
     sites.sort_unstable();
+    let port = description.port_of_witness();
     let command = format!(
-        r"exec meridian witness --listen 0.0.0.0:{WITNESS_PORT} --data witness.db \
+        r"exec meridian witness --listen 0.0.0.0:{port} --data witness.db \
   --tls-cert witness.pem --tls-key witness.key --tls-client-ca ca.pem --tls-crl ca.crl \
   --allow {}",
         sites.join(",")
@@ -265,9 +267,14 @@ pub(super) fn witness_script(description: &Description) -> String {
 }
 
 pub(super) fn gateway_script(description: &Description) -> String {
+    let GatewayPorts {
+        grpc,
+        http,
+        metrics,
+    } = description.gateway_ports;
     let command = format!(
         r"exec meridian gateway --cluster {} \
-  --listen 0.0.0.0:{GATEWAY_PORT} --http-listen 0.0.0.0:7241 --metrics-listen 0.0.0.0:7242 \
+  --listen 0.0.0.0:{grpc} --http-listen 0.0.0.0:{http} --metrics-listen 0.0.0.0:{metrics} \
   --tls-cert gateway.pem --tls-key gateway.key --client-ca client-cas.pem \
   --cluster-cert gateway.pem --cluster-key gateway.key --cluster-ca ca.pem --cluster-crl ca.crl",
         frontends(description).join(",")
@@ -307,7 +314,11 @@ pub(super) fn haproxy(description: &Description) -> String {
                     &format!("server {}", site.name),
                 )
                 .replace(&format!("/{shipped} "), &format!("/{} ", site.name))
-                .replace(&format!("-{shipped}:"), &format!("-{}:", site.address));
+                .replace(
+                    &format!("-{shipped}:7233"),
+                    &format!("-{}", site.frontend()),
+                )
+                .replace("_PORT-9090", &format!("_PORT-{}", site.ports.metrics));
         }
     }
     text

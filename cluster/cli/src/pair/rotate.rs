@@ -12,6 +12,7 @@ use clap::Args;
 
 use super::{
     authorities::{Authorities, Holder, Phase, WITNESS},
+    company_ca::CompanyCas,
     description::Description,
     directory::Directory,
     files, generation,
@@ -35,6 +36,9 @@ pub struct RotateArgs {
     /// Its calls fail from when a cluster has the new revocation list until it has the new certificate.
     #[arg(long, value_name = "HOLDER", group = "job")]
     pub revoke: Option<String>,
+    /// With --ca: the successors of your own CAs.
+    #[command(flatten)]
+    pub company: CompanyCas,
     /// The directory and the output format.
     #[command(flatten)]
     pub common: DirectoryArgs,
@@ -56,6 +60,11 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
     rotation.write_files()?;
     let holders = Holder::all(&rotation.description);
     let phase = rotation.authorities.phase();
+    let names_cas = args.company.cluster_ca.is_some() || args.company.client_ca.is_some();
+    ensure!(
+        !names_cas || (args.ca && phase == Phase::Settled),
+        "--cluster-ca and --client-ca apply only when --ca begins a replacement"
+    );
     if args.clients_updated {
         ensure!(
             phase != Phase::Settled,
@@ -68,10 +77,10 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
             );
             return rotation.conclude(steps, None);
         }
-        rotation.authorities.advance()?;
+        rotation.authorities.advance(&args.company)?;
     } else if args.ca {
         if phase == Phase::Settled {
-            rotation.authorities.advance()?;
+            rotation.authorities.advance(&args.company)?;
         }
     } else if let Some(name) = &args.revoke {
         // The CAs between the services of a Helm release have no revocation list in use.

@@ -378,7 +378,9 @@ impl<'a> Steps<'a> {
         let cas = certificates("witness/ca.pem");
         let wanted = BTreeSet::from_iter(cas.iter().flat_map(Peer::of).map(|ca| ca.subject));
         let mut trusted = BTreeSet::from_iter(served.client_issuers.iter().cloned());
-        trusted.retain(|subject| wanted.iter().any(|ca| lineage(ca) == lineage(subject)));
+        if self.description.witness.is_none() {
+            trusted.retain(|subject| wanted.iter().any(|ca| lineage(ca) == lineage(subject)));
+        }
         trusted == wanted || served.client_issuers.is_empty()
     }
 

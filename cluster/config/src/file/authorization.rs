@@ -1,6 +1,6 @@
 //! Who may call what: the keys under `global.authorization`.
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use serde::Deserialize;
 
@@ -30,6 +30,8 @@ pub struct Authorization {
     pub audience: Option<String>,
     /// Required issuer (`iss`) of tokens. If unset, any token signed with a known key is accepted.
     pub issuer: Option<String>,
+    /// Issuers of tokens, each with its own keys, audience and rules. Reloaded without a restart.
+    pub issuers: Vec<TokenIssuer>,
     /// Permissions of callers that have no token, by the names in their certificates.
     pub certificates: Vec<CertificatePermissions>,
     /// Pattern that matches the whole subject of the trusted CAs that issue the certificates of
@@ -80,6 +82,42 @@ pub struct CertificatePermissions {
     pub peer: bool,
     /// Permissions as in tokens: `NAMESPACE:ROLE`. The namespace `temporal-system` means the whole
     /// cluster.
+    pub permissions: Vec<String>,
+}
+
+/// An identity provider, or the service accounts of a Kubernetes cluster.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct TokenIssuer {
+    /// Unique name of letters, digits, dots, dashes and underscores. Its callers appear as
+    /// `NAME/SUBJECT` in the audit log and in history events.
+    pub name: String,
+    /// The claim `iss` of its tokens. Several entries may have the same.
+    pub issuer: String,
+    /// Required audience of its tokens.
+    pub audience: String,
+    /// URIs of its JSON Web Key Sets: `https://`, `http://` or `file:///`. The database keeps the
+    /// last response of each server.
+    #[serde(rename = "keySourceURIs")]
+    pub key_source_uris: Vec<String>,
+    /// PEM files of the CAs that verify `https://` sources. If unset, the system's CAs.
+    pub root_ca_files: Vec<PathBuf>,
+    /// File with a bearer token for `https://` sources, as a Kubernetes API server requires.
+    pub token_file: Option<PathBuf>,
+    /// How often the keys are reloaded. Default: `1m`.
+    pub refresh_interval: Option<String>,
+    /// A token has the permissions of every rule that applies to it.
+    pub rules: Vec<TokenPermissions>,
+}
+
+/// What tokens entitle to.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct TokenPermissions {
+    /// Patterns by claim, which must all match a whole value or an item of a list. A key that begins
+    /// with `/` is the JSON pointer of a nested claim.
+    pub claims: BTreeMap<String, String>,
+    /// Permissions as `NAMESPACE:ROLE`. The namespace `temporal-system` means the whole cluster.
     pub permissions: Vec<String>,
 }
 

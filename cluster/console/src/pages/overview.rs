@@ -1,6 +1,8 @@
 //! The overview: the diagram, and a table of namespaces with the most urgent first.
 
+use cluster_runtime::causes::ShownCauses;
 use maud::{Markup, html};
+use proto_failover::meridian::failover::v1::ProblemKind;
 use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tonic::Status;
 
@@ -35,9 +37,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
             &namespace.name,
         )
     });
+    let causes = &mut ShownCauses::default();
     let body = html! {
         (headline(visit, &snapshot, &rows))
-        div.notices { (outages(visit, &snapshot, &rows)) (warnings(&snapshot)) }
+        div.notices { (outages(visit, &snapshot, &rows, causes)) (warnings(&snapshot, causes)) }
         (diagram(&snapshot.topology, &snapshot.status, &namespaces))
         (namespace_table(visit, &rows))
         (backups::cards(&snapshot.status))
@@ -91,7 +94,7 @@ fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
     }
 }
 
-fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
+fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row], causes: &mut ShownCauses) -> Markup {
     let topology = &snapshot.topology;
     let clusters = topology
         .peers
@@ -112,7 +115,7 @@ fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
                     @if is_active && name != visit.cluster() {
                         p { "Its newest asynchronous writes may be missing here. If it is only cut off, it may still accept writes." }
                     }
-                    (widgets::folded(cause))
+                    @if let Some(cause) = causes.shorten(cause) { (widgets::folded(&cause)) }
                     @if is_active && name != visit.cluster() && !visit.is_read_only() {
                         a.button href=(url::page("/plans/new", &[("from", name), ("force_if_down", "on")])) {
                             "Plan a failover of all its namespaces"
@@ -124,13 +127,20 @@ fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
     }
 }
 
-fn warnings(snapshot: &Snapshot) -> Markup {
+fn warnings(snapshot: &Snapshot, causes: &mut ShownCauses) -> Markup {
+    // The banner of a cluster that does not respond already explains its link.
+    let is_silent = |name: &str| {
+        let mut peers = snapshot.topology.peers.iter().map(|peer| &peer.cluster);
+        peers.any(|it| it.name == name && matches!(it.health, Health::Unreachable(_)))
+    };
     let problems = snapshot
         .status
         .problems
         .iter()
+        .filter(|problem| problem.kind() != ProblemKind::Link || !is_silent(&problem.cluster))
         .map(|problem| &problem.detail);
-    let all = Vec::from_iter(snapshot.warnings.iter().chain(problems));
+    let all = snapshot.warnings.iter().chain(problems);
+    let all = Vec::from_iter(all.filter_map(|text| causes.shorten(text)));
     let (shown, more) = all.split_at(all.len().min(WARNINGS_SHOWN));
     let body = html! {
         @for text in shown { (widgets::folded(text)) }

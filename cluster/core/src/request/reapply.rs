@@ -166,6 +166,7 @@ pub(crate) fn reapply_event(
     };
     let mut again = decision.event(attributes);
     again.links = event.links;
+    again.principal = event.principal;
     again.user_metadata = event.user_metadata;
     decision.record_event(again)?;
     callback::repeat_for_updates(decision, waiting.as_slice())?;

@@ -148,6 +148,7 @@ fn a_callback_is_tried_until_it_is_taken_and_other_clusters_learn_of_it() {
             clock: 1_000 + n,
             limits: &limits(),
             seed: IdSeed([7; 16]),
+            principal: None,
         };
         let transition = ms.callback_invoked(&id, attempt, ended.clone(), &ctx);
         let transition = transition.expect("was pending");

@@ -549,6 +549,7 @@ fn reset_everywhere(run: &Run) {
             clock: 0,
             limits: &run.limits,
             seed: IdSeed([9; 16]),
+            principal: None,
         };
         match MutableState::reset(&run.ms, kept.clone(), later, &reset, &ctx) {
             Ok(mut made) => {

@@ -360,6 +360,7 @@ fn a_reset_keeps_what_handlers_have_told_unless_it_is_asked_not_to() {
             clock: 100,
             limits: &run.limits,
             seed: IdSeed([9; 16]),
+            principal: None,
         };
         let new = MutableState::reset(&run.ms, kept.clone(), later, &reset, &ctx)
             .expect("is reset")

@@ -138,6 +138,7 @@ impl Run {
             clock: 0,
             limits: &limits,
             seed: seed(0),
+            principal: None,
         };
         let (ms, transition) = MutableState::start(start, &ctx)?;
         let (wf_key, wf_branch) = (ms.key.clone(), ms.versions.current().branch.clone());
@@ -221,6 +222,7 @@ impl Run {
             clock: 2 * i64::from(self.seed) + 2,
             limits: &limits,
             seed: seed(self.seed),
+            principal: None,
         };
         self.seed = self.seed.wrapping_add(1);
         let before = self.ms.clone();

@@ -617,6 +617,7 @@ fn a_local_run_stays_local_until_its_task_ends() {
         clock: 0,
         limits: &run.limits.clone(),
         seed: IdSeed::default(),
+        principal: None,
     };
     let (ms, transition) = MutableState::start(start, &ctx).expect("starts");
     run = Run::follow(
@@ -668,6 +669,7 @@ fn reset_goes_back_and_delivers_signals_again() {
         clock: 0,
         limits: &run.limits,
         seed: IdSeed([7; 16]),
+        principal: None,
     };
     let mut new_run =
         MutableState::reset(&run.ms, kept.clone(), later, &reset, &ctx).expect("resets");
@@ -704,6 +706,7 @@ fn only_state_that_no_client_was_promised_is_written_behind() {
         clock: 0,
         limits: &limits,
         seed: IdSeed::default(),
+        principal: None,
     };
     let mut ms = run.ms.clone();
     let ask = |ms: &mut MutableState, request: Request| {

@@ -264,6 +264,7 @@ fn the_same_cancellation_or_termination_succeeds_again_and_another_is_refused() 
             clock: 0,
             limits: &run.limits,
             seed: IdSeed::default(),
+            principal: None,
         };
         for mut ms in [following(&run.ms), run.ms.clone()] {
             match ms.end_activity(ending(terminates, request_id), &ctx) {

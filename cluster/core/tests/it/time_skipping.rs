@@ -323,6 +323,7 @@ fn a_reset_goes_back_to_the_clock_of_its_point_and_keeps_later_options() {
         clock: 100,
         limits: &run.limits,
         seed: Default::default(),
+        principal: None,
     };
     let made = MutableState::reset(&run.ms, kept.clone(), later, &reset, &ctx);
     let mut made = made.expect("resets");

@@ -578,6 +578,7 @@ fn a_reset_admits_the_updates_that_the_lost_part_took() {
         clock: 0,
         limits: &run.limits,
         seed: Default::default(),
+        principal: None,
     };
     let later = later.into_iter().flat_map(|b| b.events).collect();
     let mut new_run =

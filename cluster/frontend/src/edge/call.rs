@@ -7,6 +7,7 @@ use cluster_rpc::{
     Connection, Gated, deadline,
     gateway::{self, ThroughGateway},
     guard::AuthenticatedPeer,
+    origin,
 };
 use namespaces::Namespace;
 use proto_messages::meridian::history::v1::GatewayAttempt;
@@ -28,6 +29,8 @@ pub(crate) struct Call {
     pub(crate) headers: Arc<MetadataMap>,
     /// The caller, where calls are authorized.
     pub(crate) caller: Option<Caller>,
+    /// Whether the events that it writes name the caller.
+    pub(crate) records_caller: bool,
 }
 
 /// A call as it came in.
@@ -75,7 +78,12 @@ impl Call {
     /// The same, ending `reserve` before, so that an answer made at the end still arrives.
     pub(crate) fn onward_within<T>(&self, message: T, reserve: Duration) -> Request<T> {
         // Room for the deadline alone: a map that grows by itself takes half a kilobyte.
-        let metadata = MetadataMap::with_capacity(1);
+        let mut metadata = MetadataMap::with_capacity(1);
+        if self.records_caller
+            && let Some(principal) = self.caller.as_ref().and_then(Caller::principal)
+        {
+            origin::set_principal(&principal, &mut metadata);
+        }
         let mut request = Request::from_parts(metadata, Default::default(), message);
         if let Some(left) = left(self.deadline) {
             request.set_timeout(left.saturating_sub(reserve));

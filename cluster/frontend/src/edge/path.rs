@@ -208,7 +208,9 @@ impl Host {
         }
         let name_bytes_max = self.limits(namespace.name.as_str()).get(&limits::ID_LENGTH);
         let gateway = incoming.gateway.as_ref().and_then(|gateway| gateway.name());
-        let queue = polled_queue(rpc.message(), namespace, gateway, name_bytes_max)?;
+        let mut queue = polled_queue(rpc.message(), namespace, gateway, name_bytes_max)?;
+        queue.token =
+            (incoming.caller.as_ref()).and_then(|it| it.token_issuer(namespace.name.as_str()));
         self.failover_hooks.poll_started(queue)
     }
 
@@ -217,7 +219,11 @@ impl Host {
             LongPoll::Task => self.ids.make(),
             LongPoll::No | LongPoll::Read => String::new(),
         };
+        let name = namespace.name.as_str();
+        let records_caller =
+            incoming.caller.is_some() && self.limits(name).get(&limits::PRINCIPAL_PROPAGATION);
         Call {
+            records_caller,
             namespace,
             deadline: incoming.deadline,
             poller_id,

@@ -74,10 +74,10 @@ impl Serve for ListArchivedWorkflowExecutionsRequest {
         host: &Host,
         call: &Call,
     ) -> Result<ListArchivedWorkflowExecutionsResponse, Status> {
-        let (namespace, policy) = (&*call.namespace, &host.archives.visibility);
-        let location = host
-            .archives
-            .for_reading(Kind::Visibility, &namespace.archival);
+        let namespace = &*call.namespace;
+        let archives = host.archives.current();
+        let policy = &archives.visibility;
+        let location = archives.for_reading(Kind::Visibility, &namespace.archival);
         let Some(location) = &location.map_err(archive::to_status)? else {
             return Err(status::invalid_argument(
                 match (policy.is_enabled, policy.is_readable) {

@@ -7,9 +7,7 @@
 mod drain;
 mod run;
 
-use std::sync::Arc;
-
-use cluster_archive::{Archives, Backlog, Trigger};
+use cluster_archive::{Backlog, LiveArchives, Trigger};
 use cluster_runtime::{Metrics, Settings, TaskKind, Tasks};
 use cluster_shard::{Outcome, Shard, Shards};
 use namespaces::Registry;
@@ -21,7 +19,7 @@ use crate::metrics::ArchivalMeters;
 /// The archival of one history host.
 #[derive(Clone)]
 pub struct Archiver {
-    archives: Arc<Archives>,
+    archives: LiveArchives,
     backlog: Backlog,
     registry: Registry,
     settings: Settings,
@@ -31,7 +29,7 @@ pub struct Archiver {
 impl Archiver {
     /// Starts draining the backlog of `shards`.
     pub fn start(
-        archives: Arc<Archives>,
+        archives: LiveArchives,
         backlog: Backlog,
         registry: Registry,
         shards: Shards,

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster_archive::{Archives, Backlog};
+use cluster_archive::{Archives, Backlog, LiveArchives};
 use cluster_history::{
     Archiver, Batches, ExecutorDeps, HistoryDeps, HistoryService, Outbound, OutboundDeps,
     ScheduledStarts, executors,
@@ -267,7 +267,7 @@ impl World {
         shards.run_queues(executors(ExecutorDeps {
             clock: clock.clone(),
             archiver: Archiver::start(
-                archives.clone(),
+                LiveArchives::new((*archives).clone()),
                 Backlog::new(store.store().record),
                 registry.clone(),
                 shards.clone(),

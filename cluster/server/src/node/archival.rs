@@ -28,16 +28,16 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 const WARNINGS_MAX: usize = 5;
 
 /// Calls no storage: an outage of an archive must not keep a host from starting.
-pub(super) fn open(config: &NodeConfig, web: &WebClient) -> Arc<Archives> {
+pub(super) fn open(config: &NodeConfig, web: &WebClient) -> Archives {
     let files = config.datastores().filter_map(|datastore| match datastore {
         DatastoreConfig::Sqlite { path } => Some(path.clone()),
         _ => None,
     });
     let files: Vec<_> = files.collect();
-    Arc::new(Archives {
+    Archives {
         history: policy(&config.archival.history, &files, web),
         visibility: policy(&config.archival.visibility, &files, web),
-    })
+    }
 }
 
 /// Describes the providers that cannot be built, such as one with an unusable credentials file.
@@ -131,7 +131,7 @@ impl NodeContext {
         let archives = self.archives.clone();
         let known = Arc::new(Mutex::new(BTreeMap::<NamespaceId, Checked>::new()));
         Box::new(move |namespace, age_max| {
-            let (archives, known) = (archives.clone(), known.clone());
+            let (archives, known) = (archives.current(), known.clone());
             Box::pin(async move {
                 if !cluster_archive::is_requested(&namespace.archival) {
                     return None;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 
 use anyhow::Context;
 use cluster_audit::{Action, Actor, AuditLog};
-use cluster_authorization::Authorization;
+use cluster_authorization::{Authorization, AuthorizationDeps};
 use cluster_jobs::{Election, Jobs};
 use cluster_membership::{Join, KeySource, Keys, Member, Membership, Role, Roster, StoreContacts};
 use cluster_rpc::{
@@ -36,7 +36,7 @@ use crate::{
 
 pub(super) struct NodeContext {
     pub(super) store: Store,
-    pub(super) archives: Arc<cluster_archive::Archives>,
+    pub(super) archives: cluster_archive::LiveArchives,
     pub(super) store_name: &'static str,
     pub(super) visibility_name: &'static str,
     pub(super) settings: Settings,
@@ -152,15 +152,15 @@ impl NodeContext {
                     let others = known.remotes();
                     others.iter().any(|c| peer.speaks_for(c.name.as_str()))
                 };
-                let started = Authorization::start(
-                    options.clone(),
-                    certificates.authorizer.clone(),
-                    web.clone(),
-                    &metrics,
-                    audit.clone(),
+                let deps = AuthorizationDeps {
+                    security: certificates.authorizer.clone(),
+                    web: web.clone(),
+                    store: store.record.clone(),
+                    metrics: &metrics,
+                    audit: audit.clone(),
                     tasks,
-                    is_cluster,
-                );
+                };
+                let started = Authorization::start(options.clone(), deps, is_cluster);
                 Some(started.await)
             }
             _ => None,
@@ -190,7 +190,7 @@ impl NodeContext {
         manager.set_witness(Arc::new(witness.clone()));
         Ok(Self {
             witness,
-            archives: super::archival::open(config, &web),
+            archives: cluster_archive::LiveArchives::new(super::archival::open(config, &web)),
             memory,
             web,
             contacts: (!config.membership.alone).then(|| Arc::new(contacts)),

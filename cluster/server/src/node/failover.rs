@@ -210,6 +210,7 @@ impl FailoverState {
             certificates: Box::new(move || {
                 [certificates.expiries(), of_witness.expiries()].concat()
             }),
+            authorization: context.authorization.clone(),
             target_checks: vec![
                 context.archive_check(),
                 context.pause_check(),

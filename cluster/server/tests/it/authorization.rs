@@ -55,7 +55,7 @@ impl Issuer {
         ] })
     }
 
-    fn token(&self, header: &Value, claims: &Value) -> String {
+    pub fn token(&self, header: &Value, claims: &Value) -> String {
         let part = |json: &Value| BASE64.encode(json.to_string());
         let signed = format!("{}.{}", part(header), part(claims));
         let signature = match header["alg"].as_str() {
@@ -85,11 +85,11 @@ impl Issuer {
     }
 }
 
-fn es(key: &str) -> Value {
+pub fn es(key: &str) -> Value {
     json!({ "alg": "ES256", "typ": "JWT", "kid": key })
 }
 
-fn now() -> u64 {
+pub fn now() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.unwrap().as_secs()
 }
@@ -111,6 +111,7 @@ pub fn options(issuer: &Issuer, folder: &std::path::Path) -> Options {
         permissions_pattern: None,
         audience: Some("meridian".to_owned()),
         issuer: Some(ISSUER.to_owned()),
+        issuers: Vec::new(),
         header: "authorization".to_owned(),
         certificates: Vec::new(),
         cluster_issuer: None,

@@ -13,6 +13,9 @@ mod wire;
 
 use prost::{Message as _, Name};
 use prost_reflect::{DescriptorPool, MessageDescriptor};
+use proto_failover::meridian::backup::v1::{
+    RestoreWorkflowsRequest, WorkflowIds, WorkflowSelection, workflow_selection,
+};
 use proto_failover::meridian::failover::v1::PreflightRequest;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::{
@@ -222,7 +225,7 @@ async fn a_malformed_retry_delay_is_stored_as_zero() {
     stop([west, east]).await;
 }
 
-/// Only unary calls have a decoding budget. Without lists, maps and recursion, a decoded request is
+/// Only a call with one request has a decoding budget. Without lists, maps and recursion, a decoded request is
 /// about as large as its encoding.
 #[test]
 fn streaming_calls_have_no_requests_that_expand_in_memory() {
@@ -239,10 +242,28 @@ fn streaming_calls_have_no_requests_that_expand_in_memory() {
     let pool = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
     let mut checked = 0;
     for service in pool.services() {
-        for method in service.methods().filter(|m| m.is_server_streaming()) {
+        for method in service.methods().filter(|m| m.is_client_streaming()) {
             assert_flat(&method.input(), 0);
             checked += 1;
         }
     }
-    assert!(6 <= checked, "{checked}");
+    assert!(1 <= checked, "{checked}");
+}
+
+#[tokio::test]
+async fn the_request_of_a_streamed_response_has_a_decoding_budget() {
+    let request = RestoreWorkflowsRequest {
+        selection: Some(WorkflowSelection {
+            kind: Some(workflow_selection::Kind::Ids(WorkflowIds {
+                workflow_ids: vec![String::new(); 2_000_000],
+            })),
+        }),
+        ..Default::default()
+    };
+    let west = crate::cluster::start("west", |_| {}).await;
+    let path = "/meridian.backup.v1.BackupService/RestoreWorkflows";
+    let encoded = prost::Message::encode_to_vec(&request);
+    let status = crate::authorization::call(&west.channel, path, None, &encoded).await;
+    assert!(status.message().contains("too many elements"), "{status}");
+    stop([west]).await;
 }

@@ -26,6 +26,7 @@ mod hostile_peer;
 mod http;
 mod identities;
 mod impostor;
+mod issuers;
 mod key_sets;
 mod monitoring;
 mod multiplexing;

@@ -61,6 +61,7 @@ pub fn operators() -> Options {
         audience: None,
         issuer: None,
         cluster_issuer: None,
+        issuers: Vec::new(),
         header: "authorization".to_owned(),
         certificates: vec![CertificateRule::new(
             "operator".parse().unwrap(),

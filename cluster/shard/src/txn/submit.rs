@@ -332,7 +332,8 @@ impl Txn {
             bytes: runs.iter().map(RunWrite::bytes).sum(),
             workflow: self.locked.entry.clone(),
             epoch: self.locked.cached.epoch,
-            shard: shard.clone(),
+            // The tasks of the write do not act for its caller.
+            shard: shard.clone().on_behalf_of(None),
             runs,
             ticket,
             since: Instant::now(),

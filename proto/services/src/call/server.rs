@@ -105,12 +105,14 @@ pub fn no_such_method(path: &str) -> Answer {
 
 /// One message in, many out.
 pub fn server_streaming<Q: Wire, A: Wire>(
+    message_type: MessageType,
     limits: Limits,
     request: http::Request<Body>,
     handler: impl FnOnce(Request<Q>) -> Called<BoxStream<A>> + Send + 'static,
 ) -> Answer {
     streamed(limits.may_compress(request.headers()), async move {
         let (metadata, extensions, message) = unary::read(limits, request).await?.into_parts();
+        budget::check(message_type, &message, limits.decoded)?;
         let message = Q::from_wire(message).map_err(unreadable_request)?;
         handler(Request::from_parts(metadata, extensions, message)).await
     })

@@ -1,8 +1,8 @@
 //! One host's access to a backup's log: it reads the head, asks for admission, and appends.
 
-use std::{pin::pin, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
-use cluster_archive::{Created, canonical_uri};
+use cluster_archive::{Archives, Created, canonical_uri};
 use namespaces::Namespace;
 use proto_failover::meridian::backup::v1::{AppendedManifest, BackupCursor, LogManifest, Sighting};
 use proto_ids::{FailoverVersion, NamespaceId, Timestamp};
@@ -52,6 +52,8 @@ pub(super) struct Log {
     head_since: Option<(Option<Token>, Instant)>,
     unsent: Option<Unsent>,
     is_outdated: bool,
+    /// Those that `objects` was opened from.
+    archives: Arc<Archives>,
 }
 
 /// A manifest whose token the database has, and which the storage may have.
@@ -71,6 +73,8 @@ pub(super) enum Covers<'a> {
 impl Log {
     pub async fn open(deps: &BackupDeps, id: &NamespaceId, uri: &str) -> Result<Self> {
         Ok(Self {
+            // First, so that a reload between these two lines opens the log again.
+            archives: deps.archives.current(),
             objects: deps.objects(uri)?,
             cursor: cursor::load(deps, id, &canonical_uri(uri)).await?,
             deps: deps.clone(),
@@ -92,9 +96,10 @@ impl Log {
         &self.cursor.value
     }
 
-    /// Whether another host may have changed the cursor or the log, so that both must be read again.
+    /// Whether another host may have changed the cursor or the log, or a reload the storage, so that
+    /// both must be read again.
     pub fn is_outdated(&self) -> bool {
-        self.is_outdated
+        self.is_outdated || !Arc::ptr_eq(&self.archives, &self.deps.archives.current())
     }
 
     /// How long ago this host has read or appended the head.

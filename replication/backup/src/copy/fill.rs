@@ -17,7 +17,7 @@ use super::{
     links::LinkRules,
     pace::Pace,
     rewrite::Rewrite,
-    sample,
+    sample_additions,
     source::{Reader, incomplete, note_incomplete},
 };
 use crate::{
@@ -69,7 +69,9 @@ pub(super) async fn fill(
 
 impl Filler<'_> {
     async fn import(&mut self, copy: &NamespaceCopy) -> Result<()> {
-        if let Some(additions) = sample::additions(self.deps, copy, &self.progress.value).await? {
+        if let Some(additions) =
+            sample_additions::choose(self.deps, copy, &self.progress.value).await?
+        {
             self.progress.value.sample_additions = Some(additions);
             self.checkpoint().await?;
         }

@@ -14,7 +14,7 @@ use replication_backup_log::{
 };
 
 use super::{
-    Context,
+    context::Context,
     run::{Origin, Workflows},
 };
 use crate::{

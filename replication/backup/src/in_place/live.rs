@@ -11,7 +11,7 @@ use proto_ids::WorkflowId;
 use proto_replication::meridian::replication::v1::{RecordKind, ShardRunKey};
 
 use super::{
-    Context,
+    context::Context,
     run::{Origin, Workflows},
 };
 use crate::{

@@ -18,7 +18,7 @@ use replication_backup_log::times;
 use replication_peer::wire;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::Context;
+use super::context::Context;
 use crate::{
     copy::is_close,
     error::{Error, Result},

@@ -42,7 +42,7 @@ pub(super) async fn prepare(
     let all = deps.registry.all();
     let mut in_use = Vec::from_iter(all.iter().filter_map(|other| requests::uri_of(other)));
     in_use.extend(requests::uri_of(&namespace));
-    let limitations = deps.archives.prepare_backup(uri, &in_use).await?;
+    let limitations = deps.archives.current().prepare_backup(uri, &in_use).await?;
     let catalog = Catalog::read(&objects).await?;
     catalog.check_owner(&namespace.id)?;
     // A new URI has none, and release 0.6.0 records it only in the status.

@@ -18,7 +18,7 @@ use proto_ids::{
     mutant::{self, Mutant},
 };
 use proto_messages::time;
-use replication_witness_rules::{Obstacle, PeerCondition, armed_register};
+use replication_witness_rules::{Obstacle, PeerCondition, State, armed_register};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -41,10 +41,12 @@ pub(super) struct Assessment {
     verdicts: BTreeMap<ClusterName, Verdicts>,
 }
 
-/// The two causes of a report's `witness_error`, separately.
+/// The two causes of a report's `witness_error`, separately, and what the witness holds.
 pub(crate) struct WitnessObservation {
     pub status: WitnessStatus,
     pub database_problem: Option<Problem>,
+    /// The clusters that have taken namespaces over, without this cluster having applied that.
+    pub successors: BTreeMap<NamespaceId, ClusterName>,
 }
 
 /// Reports on `only`, or else on every namespace that has automatic failover. Waits up to `limit` for
@@ -66,10 +68,10 @@ pub(crate) async fn report_with_witness(
     limit: Duration,
 ) -> (GetAutomaticFailoverResponse, WitnessObservation) {
     let id = only.as_ref().map(|namespace| &namespace.id);
-    // A reading begins with the database, which can use up the limit. So the ping cannot follow it.
-    let (assessment, ping) = tokio::join!(
+    // A reading begins with the database, which can use up the limit. So the snapshot cannot follow it.
+    let (assessment, snapshot) = tokio::join!(
         Box::pin(Assessment::take(deps, id, limit)),
-        timeout(limit, deps.witness.ping())
+        timeout(limit, deps.witness.snapshot())
     );
     let report = response(deps, only, &assessment);
     let mut status = WitnessStatus {
@@ -83,15 +85,25 @@ pub(crate) async fn report_with_witness(
             cluster: report.cluster.clone(),
             detail: format!("in {}, {cause}", report.cluster),
         });
-        status.error = match ping {
+        status.error = match &snapshot {
             Ok(Ok(_)) => String::new(),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("the witness at {} does not respond", status.address),
         };
     }
+    let snapshot = snapshot.ok().and_then(Result::ok);
+    let successors = assessment.members.iter().filter_map(|(id, member)| {
+        let register = snapshot.as_ref()?.register(id.as_str()).value?;
+        // A revoked register precedes a forced failover that may never have happened.
+        let is_later = member.namespace.failover_version.get() < register.version
+            && register.state != State::Revoked
+            && register.active != member.namespace.active_cluster.as_str();
+        is_later.then(|| (id.clone(), ClusterName::new(&register.active)))
+    });
     (
         report,
         WitnessObservation {
+            successors: successors.collect(),
             status,
             database_problem,
         },

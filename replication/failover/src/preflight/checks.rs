@@ -22,6 +22,7 @@ mod deployment;
 mod peers;
 mod replication;
 mod serving;
+mod tokens;
 
 /// Returns `Err` if evidence is missing.
 type Check = fn(&Evidence) -> Result<Finding, Finding>;
@@ -69,7 +70,8 @@ pub(crate) fn report(evidence: &Evidence, is_strict: bool) -> PreflightReport {
         .iter()
         .flat_map(|facts| facts.checks.clone())
         .map(|check| durability::with_active_cluster(check, evidence));
-    let checks: Vec<_> = own.chain(of_target).collect();
+    let tokens = tokens::check(evidence).map(|it| it.into_result("worker-tokens", Warning));
+    let checks: Vec<_> = own.chain(tokens).chain(of_target).collect();
     let readiness = verdict::of(evidence, &checks, is_strict);
     PreflightReport {
         namespace: evidence.namespace.to_string(),

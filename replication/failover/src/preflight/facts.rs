@@ -147,6 +147,7 @@ pub(crate) async fn collect(
                 ),
                 guarantee: standby.guarantee().unwrap_or_default(),
                 recovery,
+                accepted_tokens: Some(deps.accepted_tokens(namespace.name.as_str())),
                 task_queues: queues.get(id).cloned().unwrap_or_default(),
                 replication_dead_letters: dead_letters.unwrap_or(0),
                 settings: settings(&published, namespace).collect(),

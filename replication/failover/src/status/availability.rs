@@ -26,6 +26,14 @@ pub(super) fn of(
                 format!("the active cluster {active} does no work"),
             );
         }
+        _ if !has_responded && judged.successor.is_some() => {
+            return (
+                Availability::Unknown,
+                format!(
+                    "the witness shows that {active} has taken over, but {here} cannot reach it"
+                ),
+            );
+        }
         _ if !has_responded => {
             return (
                 Availability::Unknown,

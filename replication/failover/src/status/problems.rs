@@ -2,7 +2,7 @@
 
 use cluster_runtime::terminal::counted;
 use proto_failover::meridian::failover::v1::{
-    CertificateFacts, Problem, ProblemKind, ServingReport,
+    CertificateFacts, Problem, ProblemKind, ServingReport, TokenIssuer,
 };
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::time;
@@ -54,6 +54,23 @@ pub(super) fn of_certificate(
             "in {cluster}, the certificate {} {when}; renew it",
             certificate.name
         ),
+    })
+}
+
+pub(super) fn of_issuer(cluster: &ClusterName, issuer: &TokenIssuer) -> Option<Problem> {
+    let effect = match (issuer.key_ids.is_empty(), issuer.key_error.is_empty()) {
+        (false, true) => return None,
+        (false, false) => "are checked with its last keys",
+        (true, _) => "are refused, because it has no keys",
+    };
+    let mut detail = format!("in {cluster}, the tokens of {} {effect}", issuer.name);
+    if !issuer.key_error.is_empty() {
+        detail += &format!(": {}", issuer.key_error);
+    }
+    Some(Problem {
+        kind: ProblemKind::TokenIssuer.into(),
+        cluster: cluster.to_string(),
+        detail,
     })
 }
 

@@ -3,7 +3,7 @@
 use anyhow::{bail, ensure};
 use serde::Deserialize;
 
-use super::is_word;
+use super::{is_plain_path, is_word};
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -32,10 +32,8 @@ impl Backups {
             "the backup storage must be file:///PATH, s3://BUCKET[/PATH] or gs://BUCKET[/PATH], with \
              only letters, digits, dots, dashes and underscores between the slashes"
         );
-        let is_plain_file =
-            |file: &str| (file.strip_prefix('/')).is_some_and(|path| path.split('/').all(is_plain));
         ensure!(
-            self.key_file.as_deref().is_none_or(is_plain_file),
+            self.key_file.as_deref().is_none_or(is_plain_path),
             "the backups' key file needs an absolute path, with only letters, digits, dots, dashes \
              and underscores between the slashes"
         );

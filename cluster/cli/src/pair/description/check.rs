@@ -64,7 +64,9 @@ impl Description {
         if let Some(temporal) = &self.temporal {
             self.check_temporal(temporal)?;
         }
+        self.check_ports()?;
         self.check_namespaces()?;
+        self.check_issuers()?;
         self.check_clients()
     }
 

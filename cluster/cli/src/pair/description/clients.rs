@@ -9,7 +9,7 @@ use super::{Description, check::check_name};
 use crate::pair::authorities::{CLIENT, CLIENTS, GATEWAY};
 
 /// Stands for the cluster and all of its namespaces.
-const ALL: &str = "*";
+pub(super) const ALL: &str = "*";
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,6 +31,16 @@ pub(in crate::pair) enum Role {
 }
 
 impl Role {
+    /// Returns the permission as a server reads it.
+    pub(super) fn permission_in(self, namespace: &str) -> String {
+        let place = if namespace == ALL {
+            "temporal-system"
+        } else {
+            namespace
+        };
+        format!("{place}:{}", self.name())
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -57,10 +67,8 @@ impl Client {
 
     /// Returns the items of a YAML list.
     pub fn permissions(&self) -> String {
-        let permissions = self.namespaces.iter().map(|name| {
-            let place = if name == ALL { "temporal-system" } else { name };
-            format!("\"{place}:{}\"", self.role.name())
-        });
+        let permissions =
+            (self.namespaces.iter()).map(|name| format!("\"{}\"", self.role.permission_in(name)));
         Vec::from_iter(permissions).join(", ")
     }
 }

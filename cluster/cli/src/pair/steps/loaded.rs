@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_runtime::config_text::without_certificate_rules;
+use cluster_runtime::config_text::without_reloaded_sections;
 use proto_failover::meridian::failover::v1::LoadedFile;
 
 use super::{Need, Steps};
@@ -14,7 +14,7 @@ impl Steps<'_> {
         let expected = self.digests(folder);
         let configuration = self.files.get(&format!("{folder}/{CONFIGURATION}"));
         let restart_digest =
-            configuration.map(|it| certs::digest(without_certificate_rules(it).as_bytes()));
+            configuration.map(|it| certs::digest(without_reloaded_sections(it).as_bytes()));
         let mut is_recognized = false;
         let mut need = None;
         for file in files {

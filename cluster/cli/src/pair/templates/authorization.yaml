@@ -2,6 +2,7 @@ authorizer: default
 claimMapper: default
 # Each issuer matches the subject of a trusted CA, so the clients' CA cannot issue an operator or a peer.
 clusterIssuer: "@cluster_ca@"
+@issuers@
 certificates:
   - { name: "CN=operator", issuer: "@cluster_ca@", permissions: ["temporal-system:admin"] }
   @client_rules@

@@ -7,7 +7,7 @@ persistence:
         @sql@
 global:
   @membership@
-  metrics: { prometheus: { listenAddress: "@metrics_ip@:9090" } }
+  metrics: { prometheus: { listenAddress: "@metrics_ip@:@metrics_port@" } }
   tls:
     @internode@
     @plaintext_temporal@
@@ -26,7 +26,7 @@ global:
     @authorization@
 # A service that is not listed listens on loopback only.
 services:
-  frontend: { rpc: { bindOnIP: 0.0.0.0, grpcPort: 7233, httpPort: 7243 } }
+  frontend: { rpc: { bindOnIP: 0.0.0.0, grpcPort: @grpc_port@, httpPort: @http_port@ } }
   @internal_services@
 @archival@
 clusterMetadata:
@@ -35,5 +35,5 @@ clusterMetadata:
   masterClusterName: "@master@"
   currentClusterName: "@name@"
   clusterInformation:
-    "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:7233"@http_address@ }
+    "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:@grpc_port@"@http_address@ }
 dynamicConfigClient: { filepath: settings.yaml }

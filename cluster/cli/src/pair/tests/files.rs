@@ -6,7 +6,7 @@ use super::{ONE_HOST, WITH_TEMPORAL, described};
 use crate::{
     certificates::Operator,
     pair::{
-        authorities::{Authorities, Phase},
+        authorities::{Authorities, Phase, exist_in},
         description::Description,
         directory::Directory,
         disk::{has_key, names_in},
@@ -18,7 +18,12 @@ const CONFIG: &str = "west/meridian.yaml";
 
 /// Returns the paths of the changed files.
 fn update(dir: &Path, description: &Description) -> anyhow::Result<Vec<String>> {
-    let files = generate(description, &Authorities::new(dir, Operator::default()))?;
+    let authorities = if exist_in(dir) {
+        Authorities::open(dir, Operator::default())?
+    } else {
+        Authorities::create(dir, Operator::default(), &Default::default())?
+    };
+    let files = generate(description, &authorities)?;
     let changes = Directory::open(dir)?.update(files)?;
     assert!(
         !changes
@@ -178,7 +183,7 @@ fn no_phase_of_two_replacements_changes_trust_and_identity_together_or_needs_a_r
     ];
     let identity = ["west/west.key", "west/west.pem"];
     for expected in [&trust[..], &identity, &trust].repeat(2) {
-        authorities.advance().unwrap();
+        authorities.advance(&Default::default()).unwrap();
         let mut changed = update(dir.path(), &described(&[])).unwrap();
         changed.retain(|path| path.starts_with("west/"));
         assert_eq!(changed, expected);
@@ -190,7 +195,7 @@ fn no_phase_of_two_replacements_changes_trust_and_identity_together_or_needs_a_r
 fn a_missing_ca_is_recovered_or_reported_but_never_created() {
     let dir = pair();
     let open = || Authorities::open(dir.path(), Operator::default());
-    open().unwrap().advance().unwrap();
+    open().unwrap().advance(&Default::default()).unwrap();
     fs::rename(dir.path().join("ca"), dir.path().join("ca.previous")).unwrap();
     assert_eq!(open().unwrap().phase(), Phase::Switching);
     fs::remove_dir_all(dir.path().join("ca/clients")).unwrap();

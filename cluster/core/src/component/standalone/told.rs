@@ -178,6 +178,7 @@ impl ToldActivity {
             clock: self.clock,
             limits: &Limits::default(),
             seed: IdSeed::default(),
+            principal: None,
         };
         Ok(MutableState::start(start, &ctx)?.1.events)
     }

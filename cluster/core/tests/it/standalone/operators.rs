@@ -77,6 +77,7 @@ fn send(run: &Run, ms: &MutableState, request: OperateActivities) -> Result<Tran
         clock: 0,
         limits: &run.limits,
         seed: IdSeed::default(),
+        principal: None,
     };
     ms.clone().operate_activities(request, &ctx)
 }

@@ -152,6 +152,7 @@ async fn refresh_all(
 ) -> Result<(), Status> {
     for name in names {
         let call = Call {
+            records_caller: false,
             namespace: namespace.clone(),
             deadline: Some(Instant::now() + REFRESH_TIMEOUT),
             poller_id: String::new(),

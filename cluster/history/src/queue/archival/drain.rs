@@ -140,7 +140,7 @@ impl Archiver {
             Err(error) => return Err(error.into()),
         };
         let _reserved = memory.acquire_many(run.buffered_bytes()).await?;
-        run.archive(shard, &self.archives, namespace, entry.trigger)
+        run.archive(shard, &self.archives.current(), namespace, entry.trigger)
             .await?;
         if entry.trigger == Trigger::Closed {
             return Ok(());
