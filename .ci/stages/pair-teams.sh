@@ -3,6 +3,7 @@ stage waits "new namespaces and clients, an older directory, a company's CAs and
 needs python iproute debug webui-server kubernetes temporal-cli
 
 run() {
+  cp "$OUT/need-webui-server/webui" "$WORK"
   check_deployment teams "$DEBUG_BIN"
   check_deployment company "$DEBUG_BIN"
   check_deployment service_accounts "$DEBUG_BIN"

@@ -65,7 +65,7 @@ def replace_cas(pair: RunningPair, root: Path) -> None:
         call(pair, root)
     wait_for("the pair is armed again", lambda: meridian(f"pair apply --dir {pair.pair}"))
     outdated = certificate(old, "operator").replace(f"{old}/operator/ca.pem", f"{root}/ca.pem")
-    require_failure(f"namespace list --address west.example.com:8233 {outdated}", 1, "certificate")
+    require_failure(f"namespace list --address west.example.com:8233 {outdated}", 4, "a CA that the server trusts")
 
 
 def main() -> None:

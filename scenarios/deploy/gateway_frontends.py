@@ -8,10 +8,21 @@ from pathlib import Path
 import yaml
 from temporalio.api.common.v1 import WorkflowExecution, WorkflowType
 from temporalio.api.taskqueue.v1 import TaskQueue
-from temporalio.api.workflowservice.v1 import StartWorkflowExecutionRequest, TerminateWorkflowExecutionRequest
+from temporalio.api.workflowservice.v1 import (
+    StartWorkflowExecutionRequest,
+    TerminateWorkflowExecutionRequest,
+)
 from temporalio.client import Client
 
-from scenarios.deploy.sandbox import MERIDIAN, ROOT, Sandbox, get, meridian, sandbox, wait_for
+from scenarios.deploy.sandbox import (
+    MERIDIAN,
+    ROOT,
+    Sandbox,
+    get,
+    meridian,
+    sandbox,
+    wait_for,
+)
 from scenarios.harness.postgres import postgres_server
 from scenarios.python.program import run_and_exit
 

@@ -125,7 +125,8 @@ async def overload() -> None:
 
 async def p99_ms(client: Client, prefix: str) -> float:
     """Starts workflows and reads their histories, without retries. Any error ends the benchmark."""
-    times, end = [], time.monotonic() + SECONDS
+    times: list[float] = []
+    end = time.monotonic() + SECONDS
     while time.monotonic() < end:
         workflow_id = f"{prefix}-{len(times)}"
         start = api.StartWorkflowExecutionRequest(namespace="orders", workflow_id=workflow_id)

@@ -12,6 +12,8 @@ from typing import Any
 
 from scenarios.deploy.sandbox import MERIDIAN, Sandbox, run, wait_for
 
+# The server publishes its keys only for an issuer that is an HTTPS URL.
+ISSUER = "https://kubernetes.default.svc"
 GROUPS = {
     "certificates": "apis/cert-manager.io/v1",
     "deployments": "apis/apps/v1",
@@ -32,7 +34,7 @@ class Kubernetes:
         box.start("etcd", "etcd", "--unsafe-no-fsync")
         flags = f"""--etcd-servers=http://127.0.0.1:2379 --bind-address={address} --advertise-address={address}
             --endpoint-reconciler-type=none --token-auth-file=tokens --tls-cert-file=api.crt --tls-private-key-file=api.key
-            --service-account-issuer=test --service-account-key-file=api.crt --service-account-signing-key-file=api.key"""
+            --service-account-issuer={ISSUER} --service-account-key-file=api.crt --service-account-signing-key-file=api.key"""
         self.server = box.start("kube-apiserver", "kube-apiserver", *flags.split())
         wait_for("the API server", lambda: self.call("api/v1/namespaces/default"))
         self.helm_flags = [

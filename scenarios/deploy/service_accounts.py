@@ -8,9 +8,17 @@ from pathlib import Path
 from scenarios.deploy.application import entries
 from scenarios.deploy.guide import certificate, profile, require_failure
 from scenarios.deploy.hosts import BRIDGE, Network
-from scenarios.deploy.kube import Kubernetes
+from scenarios.deploy.kube import ISSUER, Kubernetes
 from scenarios.deploy.running_pair import RunningPair
-from scenarios.deploy.sandbox import MERIDIAN, ROOT, meridian, run, sandbox, stop, wait_for
+from scenarios.deploy.sandbox import (
+    MERIDIAN,
+    ROOT,
+    meridian,
+    run,
+    sandbox,
+    stop,
+    wait_for,
+)
 
 GATEWAY = "gateway.example.com:7240"
 # The certificate only opens the connection.
@@ -21,7 +29,7 @@ namespaces = []
 
 [[issuer]]
 name = "west-kubernetes"
-issuer = "test"
+issuer = "{issuer}"
 audience = "meridian"
 keys = "{url}/openid/v1/jwks"
 ca_file = "{folder}/api.crt"
@@ -41,8 +49,8 @@ def add_issuer(pair: RunningPair, kubernetes: Kubernetes) -> None:
     """Gives the new files only to west."""
     for account in ("meridian", "shop", "stock"):
         kubernetes.resource("default", "serviceaccounts", "POST", {"metadata": {"name": account}})
-    pair.box.write("reader.token", create_token(kubernetes, "meridian", "test"))
-    pair.describe(TABLES.format(url=kubernetes.url, folder=pair.box.folder))
+    pair.box.write("reader.token", create_token(kubernetes, "meridian", ISSUER))
+    pair.describe(TABLES.format(issuer=ISSUER, url=kubernetes.url, folder=pair.box.folder))
     steps = pair.steps("apply --remove-access")
     assert all("no restart is needed" in steps[site] for site in ("east", "west")), steps
     with (pair.pair / "west/settings.yaml").open("a") as settings:
@@ -54,7 +62,7 @@ def check_access(pair: RunningPair, kubernetes: Kubernetes, token: str) -> None:
     describe = f"namespace describe -n orders --address {GATEWAY} {certificate(pair.pair, 'client')}"
     wait_for("west accepts the token", lambda: meridian(f"{describe} --api-key {token}"))
     require_failure(describe, 1, "PermissionDenied")
-    for account, audience in [("stock", "meridian"), ("shop", "test")]:
+    for account, audience in [("stock", "meridian"), ("shop", ISSUER)]:
         require_failure(f"{describe} --api-key {create_token(kubernetes, account, audience)}", 1, "PermissionDenied")
 
 

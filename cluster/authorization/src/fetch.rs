@@ -17,6 +17,9 @@ use crate::keys::KeyOptions;
 /// How long reading one may take.
 const WITHIN: Duration = Duration::from_secs(10);
 
+/// A Kubernetes API server serves only the first.
+const MEDIA_TYPES: &str = "application/jwk-set+json, application/json";
+
 /// The maximum number of redirects for one key set.
 const REDIRECTS_MAX: usize = 10;
 
@@ -105,7 +108,7 @@ async fn get(
 ) -> Result<Bytes, WebError> {
     let mut uri = source.clone();
     for _ in 0..=REDIRECTS_MAX {
-        let mut request = Request::get(&uri).header(header::ACCEPT, "application/json");
+        let mut request = Request::get(&uri).header(header::ACCEPT, MEDIA_TYPES);
         if let Some(token) = &token
             && uri.authority() == source.authority()
         {

@@ -9,7 +9,7 @@ mod names;
 mod tests;
 mod updates;
 
-use std::{cmp::Reverse, fmt, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeSet, fmt, sync::Arc};
 
 use cluster_rpc::channel::Address;
 use proto_failover::meridian::gateway::v1::NamespaceRoute;
@@ -53,6 +53,10 @@ pub(crate) struct Target {
 impl Routes {
     pub(crate) fn frontends(&self) -> &[Frontend] {
         &self.frontends
+    }
+
+    pub(crate) fn name_conflicts(&self) -> &BTreeSet<String> {
+        self.names.conflicts()
     }
 
     /// Returns the first frontend that can serve the call, or `None` if the call has to wait.

@@ -4,13 +4,12 @@
 use std::sync::Arc;
 
 use cluster_core::{
-    BranchToken, DecisionContext, Delta, Durability, EventBatch, IdSeed, Limits, MutableState,
-    Reply, Task, TaskKind, Transition,
+    BranchToken, Delta, Durability, EventBatch, IdSeed, Limits, MutableState, Reply, Task,
+    TaskKind, Transition,
 };
 use cluster_shard_state::{QueuedTask, Rescheduled, WorkflowKey};
 use namespaces::{HostView, Namespace, WriteRight};
 use proto_ids::{FailoverVersion, RunId, Timestamp};
-use proto_messages::temporal::api::common::v1::Principal;
 use schema_store::execution::BranchRecord;
 
 use crate::{
@@ -21,6 +20,7 @@ use crate::{
     shard::Shard,
 };
 
+mod context;
 mod current;
 mod handed_out;
 mod locked;
@@ -31,6 +31,7 @@ mod staged;
 mod stored_rows;
 mod submit;
 
+pub use context::OwnedDecisionContext;
 pub use recent_runs::{DedupId, PossibleDuplicate};
 pub use removal::Announcement;
 
@@ -38,17 +39,6 @@ use handed_out::HandedOut;
 pub(crate) use locked::Locked;
 pub use staged::CurrentChange;
 use staged::{Staged, node_of, stronger};
-
-/// The context of one decision: its time, the namespace's failover version, limits, and a fresh seed.
-#[derive(Clone, Debug)]
-pub struct OwnedDecisionContext {
-    now: Timestamp,
-    version: FailoverVersion,
-    clock: i64,
-    limits: Arc<Limits>,
-    seed: IdSeed,
-    principal: Option<Arc<Principal>>,
-}
 
 /// The condition under which a transaction may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,25 +62,6 @@ pub struct Txn {
     handed_out: Vec<HandedOut>,
     invalidated: bool,
     finished: bool,
-}
-
-impl OwnedDecisionContext {
-    /// The context as the core takes it.
-    pub fn borrowed(&self) -> DecisionContext<'_> {
-        DecisionContext {
-            now: self.now,
-            version: self.version,
-            clock: self.clock,
-            limits: &self.limits,
-            seed: self.seed,
-            principal: self.principal.as_deref(),
-        }
-    }
-
-    /// The time of the decision.
-    pub fn now(&self) -> Timestamp {
-        self.now
-    }
 }
 
 impl Txn {

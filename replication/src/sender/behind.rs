@@ -23,13 +23,15 @@ pub(super) struct Behind(Option<(Timestamp, Instant)>);
 
 impl Behind {
     /// Waits for the turn of a row that was written then. Returns how many rows go with it, itself included.
+    /// `is_awaited` says whether a caller's write could be queued behind the row.
     pub async fn turn(
         &mut self,
         source: &dyn TaskSource,
         (written, now): (Timestamp, Timestamp),
         most: usize,
+        is_awaited: impl FnOnce() -> bool,
     ) -> usize {
-        if now.since(written) < OLD {
+        if now.since(written) < OLD || is_awaited() {
             self.0 = None;
             return most;
         }

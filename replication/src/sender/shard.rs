@@ -162,11 +162,13 @@ impl ShardSource {
     /// Whether callers wait until `cluster` has confirmed the row.
     fn is_confirmed_by(&self, row: &QueuedTask, cluster: &str) -> bool {
         let namespace = self.registry.synchronous_by_id(&row.run.namespace_id);
-        namespace.is_some_and(|namespace| {
-            let standby = namespace.confirming_standby();
-            namespace.is_active_in(&self.clusters.current_name())
-                && standby.is_some_and(|standby| standby.as_str() == cluster)
-        })
+        namespace.is_some_and(|namespace| self.waits_for(&namespace, cluster))
+    }
+
+    fn waits_for(&self, namespace: &Namespace, cluster: &str) -> bool {
+        let standby = namespace.confirming_standby();
+        standby.is_some_and(|standby| standby.as_str() == cluster)
+            && namespace.is_active_in(&self.clusters.current_name())
     }
 
     /// A Meridian cluster whose level is not known yet gets them: an older one would ignore them.
@@ -270,6 +272,12 @@ impl TaskSource for ShardSource {
 
     async fn turn(&self, most: usize) -> usize {
         self.shard.background_turn(1.0, most).await
+    }
+
+    fn is_awaited(&self, cluster: &str) -> bool {
+        let all = self.registry.synchronous();
+        all.values()
+            .any(|namespace| self.waits_for(namespace, cluster))
     }
 
     async fn hydrate(

@@ -52,6 +52,9 @@ pub trait TaskSource: Send + Sync + 'static {
     /// Waits until clients can bear that old rows are sent; how many, from one to `most`. Dropping the future costs nothing.
     async fn turn(&self, most: usize) -> usize;
 
+    /// Whether the callers of any namespace wait for confirmations from this cluster.
+    fn is_awaited(&self, cluster: &str) -> bool;
+
     /// The message of a row for a cluster; none when nothing has to be sent: the run or record is gone, the
     /// namespace does not live in that cluster, or the row is held until a pause of the namespace ends.
     async fn hydrate(

@@ -12,7 +12,7 @@ use futures::{
 use namespaces::Clusters;
 use parking_lot::Mutex;
 use proto_ids::{FailoverVersion, NamespaceId, ShardId, TaskId, Timestamp};
-use proto_messages::time;
+use proto_messages::{temporal::server::api::enums::v1::TaskPriority, time};
 use proto_replication::temporal::server::api::{
     adminservice::v1::{
         StreamWorkflowReplicationMessagesResponse,
@@ -293,8 +293,17 @@ impl SendStream {
         let mut left = rows.as_slice();
         while let Some(first) = left.first() {
             let (times, most) = ((first.at, self.now()), left.len().min(HYDRATE_AHEAD));
+            // A lane sends in order, so a synchronous write waits for the old rows of every namespace.
+            let is_awaited = || {
+                sent.lane.priority != TaskPriority::Low
+                    && self.source.is_awaited(self.peer.name.as_str())
+            };
+            let count = sent
+                .behind
+                .turn(&*self.source, times, most, is_awaited)
+                .await;
             let rows;
-            (rows, left) = left.split_at(sent.behind.turn(&*self.source, times, most).await);
+            (rows, left) = left.split_at(count);
             // All are made before one is sent: one that is half made may hold the lock of its workflow, and sending waits for the peer.
             let tasks = join_all(rows.iter().map(|row| self.message(row))).await;
             let mut batch = Batch::default();

@@ -37,6 +37,8 @@ struct Queue {
     aside_is_down: watch::Sender<bool>,
     /// Clients leave no room for old rows.
     is_busy: watch::Sender<bool>,
+    /// The cluster that a synchronous namespace waits for.
+    standby: Mutex<Option<&'static str>>,
     /// The lock of the workflow "slow".
     workflow: tokio::sync::Mutex<()>,
 }
@@ -50,6 +52,7 @@ impl Queue {
             aside: Mutex::default(),
             workflow: Default::default(),
             is_busy: watch::Sender::new(false),
+            standby: Mutex::default(),
             aside_is_down: watch::Sender::new(false),
         })
     }
@@ -105,6 +108,10 @@ impl TaskSource for Queue {
         let mut is_busy = self.is_busy.subscribe();
         let _ = is_busy.wait_for(|is_busy| !is_busy).await;
         most
+    }
+
+    fn is_awaited(&self, cluster: &str) -> bool {
+        *self.standby.lock() == Some(cluster)
     }
 
     async fn hydrate(
@@ -367,6 +374,27 @@ async fn old_rows_yield_to_clients_but_go_faster_than_they_were_written() {
     world.queue.push(8_001, "a");
     while client.next().await.0 != [8_001] {}
     assert_eq!(began.elapsed().as_millis() / 100, 32, "news never wait");
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_rows_are_not_paced_while_callers_wait_for_their_receiver() {
+    for (standby, is_paced) in [("east", false), ("north", true)] {
+        let world = World::new(0).await;
+        world.queue.is_busy.send_replace(true);
+        *world.queue.standby.lock() = Some(standby);
+        for id in (1..=60).map(|n| n * 100) {
+            world.queue.push(id, "a");
+            let mut rows = world.queue.rows.lock();
+            rows.get_mut(&id).unwrap().at = Timestamp::from_millis(id - 8_000);
+        }
+        let (mut client, began) = (world.open(1), tokio::time::Instant::now());
+        while !client.next().await.0.contains(&6_000) {}
+        assert_eq!(
+            Duration::from_secs(1) < began.elapsed(),
+            is_paced,
+            "{standby}"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,7 +5,11 @@ import json
 
 from temporalio import workflow
 from temporalio.api.workflowservice import v1 as api
-from temporalio.common import PinnedVersioningOverride, VersioningBehavior, WorkerDeploymentVersion
+from temporalio.common import (
+    PinnedVersioningOverride,
+    VersioningBehavior,
+    WorkerDeploymentVersion,
+)
 from temporalio.service import RPCError
 from temporalio.worker import WorkerDeploymentConfig
 

@@ -4,8 +4,8 @@ import asyncio
 import json
 import os
 import subprocess
-import time
 import sys
+import time
 import urllib.request
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -20,8 +20,8 @@ from scenarios.harness.process import Processes, command, stop, succeed
 from scenarios.harness.wait import until
 
 from .network import Network, both_ways
-from .worker import connect
 from .screens import Screen
+from .worker import connect
 
 HERE = Path(__file__).resolve().parent
 # The machine of the clients, the worker, the pair's HAProxy and the operator.

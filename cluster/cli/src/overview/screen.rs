@@ -269,15 +269,16 @@ fn problems(report: &Report, causes: &mut ShownCauses) -> Vec<String> {
 }
 
 fn last_event(report: &Report, causes: &mut ShownCauses) -> Vec<String> {
-    let event = report.last_event.iter().flat_map(describe);
+    let event = report.last_event.as_ref();
+    let event = event.map_or_else(Vec::new, |event| describe(event, causes));
     let error = report
         .events_error
         .iter()
         .filter_map(|error| causes.shorten(&format!("  some events could not be read: {error}")));
-    titled("Last event", event.chain(error))
+    titled("Last event", event.into_iter().chain(error))
 }
 
-fn describe(event: &Event) -> Vec<String> {
+fn describe(event: &Event, causes: &mut ShownCauses) -> Vec<String> {
     let Event {
         namespace,
         from,
@@ -300,12 +301,15 @@ fn describe(event: &Event) -> Vec<String> {
         output::age(event.age_ms),
         event.outcome.replace('_', " ")
     );
-    let causes = event
-        .reason
-        .iter()
-        .chain(&event.detail)
-        .map(|cause| format!("    {cause}"));
-    [summary].into_iter().chain(causes).collect()
+    // The reason for a takeover has one clause for each observation, often with the same cause.
+    let reasons = event.reason.iter().chain(&event.detail).map(|reason| {
+        let clauses = reason.split("; ");
+        let clauses = Vec::from_iter(clauses.filter_map(|clause| causes.shorten(clause)));
+        clauses.join("; ")
+    });
+    let reasons = reasons.filter(|reason| !reason.is_empty());
+    let reasons = reasons.map(|reason| format!("    {reason}"));
+    [summary].into_iter().chain(reasons).collect()
 }
 
 fn next_steps(groups: &[Vec<&Namespace>], causes: &mut ShownCauses) -> Vec<String> {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use cluster_rpc::channel::Address;
 use proto_ids::maps::{HashMap, HashSet};
 
-use super::{Contact, Frontend, Routes};
+use super::frontends::{Contact, Frontend};
 
 #[derive(Default)]
 pub(super) struct Names {
@@ -31,6 +31,34 @@ type Claim<'a> = (&'a Frontend, &'a str);
 impl Names {
     pub(super) fn id_of(&self, name: &str) -> Option<&String> {
         self.chosen.get(name).map(|choice| &choice.id)
+    }
+
+    pub(super) fn conflicts(&self) -> &BTreeSet<String> {
+        &self.conflicts
+    }
+
+    /// Takes the frontends in the order of the configuration.
+    pub(super) fn choose(&mut self, frontends: &[Frontend]) {
+        self.has_started |= frontends.iter().all(|it| it.contact != Contact::Pending);
+        if !self.has_started {
+            return;
+        }
+        let mut claims = HashMap::<&str, Vec<Claim<'_>>>::default();
+        for frontend in frontends {
+            for route in frontend.report.iter().flat_map(|it| it.by_id.values()) {
+                claims
+                    .entry(&route.name)
+                    .or_default()
+                    .push((frontend, &route.id));
+            }
+        }
+        let mut earlier = std::mem::take(&mut self.chosen);
+        self.conflicts.clear();
+        for (name, claims) in claims {
+            let choice = Choice::next(earlier.remove(name), &claims);
+            self.conflicts.extend(choice.conflict(name, &claims));
+            self.chosen.insert(name.to_owned(), choice);
+        }
     }
 }
 
@@ -66,34 +94,5 @@ impl Choice {
             "{} and {} have different namespaces named {name}; its calls go only to the first",
             own.address, other.address
         ))
-    }
-}
-
-impl Routes {
-    pub(crate) fn name_conflicts(&self) -> &BTreeSet<String> {
-        &self.names.conflicts
-    }
-
-    pub(super) fn choose_names(&mut self) {
-        self.names.has_started |= self.has_tried_all();
-        if !self.names.has_started {
-            return;
-        }
-        let mut claims = HashMap::<&str, Vec<Claim<'_>>>::default();
-        for frontend in &self.frontends {
-            for route in frontend.report.iter().flat_map(|it| it.by_id.values()) {
-                claims
-                    .entry(&route.name)
-                    .or_default()
-                    .push((frontend, &route.id));
-            }
-        }
-        let mut earlier = std::mem::take(&mut self.names.chosen);
-        self.names.conflicts.clear();
-        for (name, claims) in claims {
-            let choice = Choice::next(earlier.remove(name), &claims);
-            self.names.conflicts.extend(choice.conflict(name, &claims));
-            self.names.chosen.insert(name.to_owned(), choice);
-        }
     }
 }

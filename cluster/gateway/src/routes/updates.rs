@@ -41,7 +41,7 @@ impl Routes {
         self.drop_replaced();
         let has_changed = summary(&self.frontends) != before;
         if has_changed {
-            self.choose_names();
+            self.names.choose(&self.frontends);
         }
         has_changed
     }
@@ -74,7 +74,7 @@ impl Routes {
             }
         }
         if has_changed {
-            self.choose_names();
+            self.names.choose(&self.frontends);
         }
     }
 

@@ -79,6 +79,12 @@ fn is_sound(readiness: &Readiness) -> bool {
         )
 }
 
+fn failover_command(readiness: &Readiness) -> String {
+    let namespace = shell_option("--namespace", &readiness.namespace);
+    let standby = &readiness.standby_cluster;
+    format!("`meridian namespace failover {namespace} --to {standby}`")
+}
+
 /// The remedies of readiness address an operator who wants to move the namespace.
 fn remedy(
     readiness: &Readiness,
@@ -96,10 +102,9 @@ fn remedy(
             readiness.active_cluster
         ),
         ReadinessState::ActiveDown if readiness.active_cluster == here.as_str() => format!(
-            "Restore the database and the services of this cluster, {here}. Or, against {0}, run \
-             `meridian namespace failover {1} --to {0}`",
+            "Restore the database and the services of this cluster, {here}. Or, against {}, run {}",
             readiness.standby_cluster,
-            shell_option("--namespace", &readiness.namespace)
+            failover_command(readiness)
         ),
         ReadinessState::StandbyDown if may_be_deposed => format!(
             "Writes wait until {0} confirms them. Run `meridian status` there: if this cluster \
@@ -107,8 +112,10 @@ fn remedy(
             readiness.standby_cluster
         ),
         ReadinessState::ActiveDown => format!(
-            "First run `meridian status` at {}, which may still be serving. {}",
-            readiness.active_cluster, readiness.remedy
+            "First run `meridian status` at {}, which may still be serving. Restore that cluster \
+             or the link, or run {}",
+            readiness.active_cluster,
+            failover_command(readiness)
         ),
         ReadinessState::StandbyDown | ReadinessState::StandbyFailing => format!(
             "Check {}, its database and the link to it. If it was rebuilt, run `meridian pair \
@@ -150,7 +157,7 @@ fn reason(
     if let Some(cause) = automatic.and_then(warning::cause) {
         return Some(Reason {
             cause,
-            remedy: String::new(),
+            remedy: warning::REMEDY.to_owned(),
         });
     }
     match judged.namespace.synchronous() {

@@ -124,7 +124,8 @@ fn refusal(batch: &CommitBatch, error: sqlx::Error) -> CommitError {
             let key = |index: usize| Some(batch.updates.get(index)?.key.clone());
             CommitError::Conflict(listed().filter_map(key).collect::<Vec<RunKey>>())
         }
-        DISK_FULL => CommitError::Full(text),
+        // The server's text names a different file each time, so one cause would look like several.
+        DISK_FULL => CommitError::Full("PostgreSQL has no space left on a volume".to_owned()),
         super::MISSING_PRIVILEGE => CommitError::Unavailable(text),
         // Data, constraints, cardinality (a row twice in one statement), limits: the batch itself is bad.
         code if ["21", "22", "23", "42", "54"]
