@@ -112,6 +112,13 @@ class SharedPair(RunningPair):
         require_failure(f"namespace describe -n billing {self.client('billing-workers', old)}", 1, "is revoked")
         meridian(f"namespace describe -n billing {self.client('billing-workers')}")
 
+    def use_copy_of_revoked_operator(self) -> None:
+        old = shutil.copytree(self.pair, self.pair.with_name("revoked"))
+        self.steps("rotate --revoke operator")
+        self.copy(*NAMES)
+        meridian(f"pair apply --dir {self.pair}")
+        require_failure(f"pair apply --dir {old} --timeout 1s", 5, "Copy no file from here")
+
     def lose_directory(self) -> None:
         for name in NAMES:
             stop(self.running[name])
@@ -134,6 +141,7 @@ def main() -> None:
         pair.make_mistakes()
         pair.watch_gateway()
         pair.use_old_copy()
+        pair.use_copy_of_revoked_operator()
         assert all(server.poll() is None for server in servers)
         pair.lose_directory()
 

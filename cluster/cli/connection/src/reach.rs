@@ -77,6 +77,19 @@ impl Unreachable {
         self.suggests_plaintext
     }
 
+    /// True if the error is what a server causes by rejecting the client's certificate. A proxy
+    /// without a server can cause it too.
+    pub fn suggests_rejection(&self) -> bool {
+        matches!(
+            self.cause,
+            Cause::Refusal(_)
+                | Cause::Ended {
+                    certificate: true,
+                    ..
+                }
+        )
+    }
+
     /// Whether an error of a call came from the transport, and not from the server.
     pub fn is_transport(status: &tonic::Status) -> bool {
         status.source().is_some()

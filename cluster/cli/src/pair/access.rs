@@ -49,6 +49,11 @@ pub(super) fn check_kept(
             old.role.name(),
             lost.join(", ")
         );
+        ensure!(
+            new.is_some() || before.issuers.is_empty(),
+            "the certificate {} would be revoked, while clients with tokens may connect with it. {REMEDY}",
+            old.name
+        );
     }
     for old in &before.issuers {
         for (rule, name) in old
@@ -78,6 +83,12 @@ pub(super) fn check_kept(
         before.gateway.is_none() || after.gateway.is_some() || !has_gateways,
         "the gateways' certificate would be revoked, while clients may still use them. {REMEDY}"
     );
+    if let Some((old, new)) = before.gateway.as_ref().zip(after.gateway.as_ref()) {
+        ensure!(
+            old.eq_ignore_ascii_case(new) || !has_gateways,
+            "the gateways' certificate would no longer be valid for {old}, which clients may use. {REMEDY}"
+        );
+    }
     let (old, new) = (before.gateway_ports, after.gateway_ports);
     ensure!(
         (old.grpc, old.http) == (new.grpc, new.http) || !has_gateways,

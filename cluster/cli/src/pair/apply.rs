@@ -136,6 +136,7 @@ async fn admit(
     };
     let departure = edit.departure()?;
     edit.check_dropped_links(observed)?;
+    edit.check_backup_storage(observed)?;
     access::check_names(after, observed)?;
     if !args.remove_access {
         access::check_kept(before, after, observed)?;

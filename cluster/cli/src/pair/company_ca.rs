@@ -51,7 +51,7 @@ fn check(folder: &Path) -> anyhow::Result<()> {
     ensure!(
         certs::issue::can_sign(&issued.ca)? && !certs::issue::issue(folder, &leaf)?.is_new,
         "it must be a CA that may sign certificates and revocation lists, is valid for another \
-         month, and has no name constraints"
+         month, has no name constraints, and repeats no attribute of its subject, such as DC or OU"
     );
     disk::remove(&issued.certificate)?;
     disk::remove(&issued.key)

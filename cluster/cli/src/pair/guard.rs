@@ -4,7 +4,8 @@
 //! its data, and its operator will delete that data soon.
 
 use anyhow::{Context, bail, ensure};
-use namespaces_keys::Setting;
+use cluster_runtime::terminal::shell_option;
+use namespaces_keys::{Backup, Setting};
 use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
 
 use super::{
@@ -114,6 +115,27 @@ impl<'a> Edit<'a> {
                 !is_connected || self.after.site(master).is_none(),
                 "{master} may still replicate with Temporal. First set keep_replica = false, and apply that"
             );
+        }
+        Ok(())
+    }
+
+    /// Checks that each running backup stays in the storage that the sites may use.
+    pub(super) fn check_backup_storage(&self, observed: &Observed) -> anyhow::Result<()> {
+        let has = |description: &Description, uri: &str| {
+            (description.backups.as_ref()).is_some_and(|backups| backups.contains(uri))
+        };
+        for namespace in observed.namespaces() {
+            if let Some(Backup { uri, .. }) = &namespace.backup
+                && has(self.before, uri)
+                && !has(self.after, uri)
+            {
+                bail!(
+                    "the backup of {} in {uri} would stop, and could not be restored. If that is intended, \
+                     first run `meridian namespace backup disable {}`",
+                    namespace.name,
+                    shell_option("--namespace", &namespace.name)
+                );
+            }
         }
         Ok(())
     }

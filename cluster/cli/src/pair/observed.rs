@@ -1,6 +1,9 @@
 //! What the running clusters and the witness have reported, as plain data.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use certs::Served;
 use namespaces_keys::{Backup, Setting};
@@ -18,6 +21,8 @@ pub(super) struct Observed {
     pub witness: BTreeMap<String, Served>,
     /// Why the others have not, by site name or member address.
     pub errors: BTreeMap<String, String>,
+    /// The sites that run, but reject the certificate of the directory's operator.
+    pub rejecting: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]

@@ -82,13 +82,22 @@ impl<'a> Sites<'a> {
                     .iter()
                     .map(|site| limited(self.read_cluster(&site.name)))
             ),
-            join_all(members.iter().map(|member| self.read_witness(member))),
+            join_all(members.iter().map(|member| self.read_certificate(member))),
         );
         let mut observed = Observed::default();
         for (site, result) in self.description.sites.iter().zip(clusters) {
             match result {
                 Ok(cluster) => observed.clusters.extend([(site.name.clone(), cluster)]),
-                Err(error) => observed.errors.extend([(site.name.clone(), cause(&error))]),
+                Err(error) => {
+                    if error
+                        .downcast_ref()
+                        .is_some_and(Unreachable::suggests_rejection)
+                        && self.read_certificate(&site.frontend()).await.is_ok()
+                    {
+                        observed.rejecting.insert(site.name.clone());
+                    }
+                    observed.errors.insert(site.name.clone(), cause(&error));
+                }
             }
         }
         for (member, result) in members.into_iter().zip(witness) {
@@ -169,7 +178,7 @@ impl<'a> Sites<'a> {
         Ok(cluster)
     }
 
-    async fn read_witness(&self, member: &str) -> anyhow::Result<Served> {
+    async fn read_certificate(&self, address: &str) -> anyhow::Result<Served> {
         let [ca, certificate, key] = self.credential_files();
         let store = Store::open(Source::mutual(ca, certificate, key)).await?;
         let mut client =
@@ -179,7 +188,12 @@ impl<'a> Sites<'a> {
             .dangerous()
             .set_certificate_verifier(Arc::new(ServerVerifier::accepting_all()));
         let handshake = async {
-            Served::read(TcpStream::connect(member).await?, host_of(member), &client).await
+            Served::read(
+                TcpStream::connect(address).await?,
+                host_of(address),
+                &client,
+            )
+            .await
         };
         Ok(tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake)
             .await

@@ -246,6 +246,16 @@ impl<'a> Steps<'a> {
     }
 
     fn for_site(&self, site: &Site, observed: &Observed) -> Vec<String> {
+        // No site has vouched for this directory's generation, so its files could undo a revocation.
+        let is_unchecked = self.directory.state.has_run && observed.clusters.is_empty();
+        if is_unchecked && observed.rejecting.contains(&site.name) {
+            return vec![
+                "it runs, but rejects this directory's operator certificate, which a newer copy of the \
+                 directory may have revoked. Copy no file from here; see \
+                 docs/guides/maintain-a-pair.md#share-the-directory"
+                    .to_owned(),
+            ];
+        }
         let database = site.database.location();
         let Some(cluster) = observed.clusters.get(&site.name) else {
             let mut text = format!(

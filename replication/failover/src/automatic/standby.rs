@@ -204,7 +204,7 @@ pub(super) fn usable<'a>(
         },
         Err(error) => error.to_string(),
     };
-    Err(Protection::NotArmed(format!("{}: {cause}", member.here)))
+    Err(Protection::NotArmed(format!("in {}, {cause}", member.here)))
 }
 
 /// Serves [`Verdicts::request`]. An empty id selects all namespaces that are active in `caller`.

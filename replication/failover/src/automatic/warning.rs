@@ -14,7 +14,7 @@ use super::{deps::AutomaticDeps, status};
 use crate::preflight::finding::Finding;
 
 const CHECK: &str = "automatic-failover";
-pub(crate) const REMEDY: &str = "Until it is armed, only an operator can fail over";
+const REMEDY: &str = "Until it is armed, only an operator can fail over";
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The states of the namespaces that fail over automatically to or from this cluster, by name.

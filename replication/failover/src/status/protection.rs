@@ -154,11 +154,19 @@ fn reason(
     if worst.is_some_and(|verdict| !is_sound(verdict)) {
         return of_worst;
     }
-    if let Some(cause) = automatic.and_then(warning::cause) {
-        return Some(Reason {
-            cause,
-            remedy: warning::REMEDY.to_owned(),
-        });
+    if let Some(automatic) = automatic
+        && let Some(cause) = warning::cause(automatic)
+    {
+        let namespace = shell_option("--namespace", &automatic.namespace);
+        let remedy = match automatic.state() {
+            AutomaticState::Suspended => {
+                format!("To end the suspension early, run `meridian auto enable {namespace}`")
+            }
+            _ => "If this lasts, check that both clusters reach the witness and each other. Until \
+                  it is armed, only an operator can fail over"
+                .to_owned(),
+        };
+        return Some(Reason { cause, remedy });
     }
     match judged.namespace.synchronous() {
         Some(sync) if current < Protection::Synchronous => Some(match sync.standby {

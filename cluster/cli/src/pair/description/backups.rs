@@ -17,6 +17,11 @@ pub(in crate::pair) struct Backups {
 }
 
 impl Backups {
+    pub(in crate::pair) fn contains(&self, uri: &str) -> bool {
+        let rest = uri.strip_prefix(self.storage.trim_end_matches('/'));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
     /// Returns the entry of `archival.history.provider` as YAML, or why the section is invalid.
     pub(in crate::pair) fn provider(&self) -> anyhow::Result<String> {
         let (scheme, path) = match self.storage.strip_prefix("file:///") {

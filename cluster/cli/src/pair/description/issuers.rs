@@ -70,16 +70,26 @@ impl Issuer {
         };
         self.issuer == earlier.issuer
             && self.audience == earlier.audience
+            // Only the hosts can tell whether another source has the same keys.
+            && (&self.keys, &self.ca_file, &self.token_file)
+                == (&earlier.keys, &earlier.ca_file, &earlier.token_file)
             && self.rules.iter().any(is_kept)
     }
 }
 
 impl Description {
     pub(super) fn check_issuers(&self) -> anyhow::Result<()> {
-        let mut names = BTreeSet::new();
+        let (mut names, mut sources) = (BTreeSet::new(), BTreeMap::new());
         for issuer in &self.issuers {
             let name = &issuer.name;
             ensure!(names.insert(name), "issuer {name:?} is listed twice");
+            // A server applies only the first entry that accepts a token.
+            let first = sources.entry((&issuer.issuer, &issuer.audience, &issuer.keys));
+            let first = *first.or_insert(name);
+            ensure!(
+                first == name,
+                "issuers {first:?} and {name:?} accept the same tokens; put their rules into one"
+            );
             self.check_issuer(issuer)
                 .with_context(|| format!("issuer {name:?}"))?;
         }

@@ -85,6 +85,22 @@ fn an_invalid_description_is_rejected_with_its_cause() {
 }
 
 #[test]
+fn a_second_entry_for_the_same_tokens_is_refused() {
+    let entry = |name: &str| {
+        format!(
+            "[[issuer]]\nname = '{name}'\nissuer = 'id'\naudience = 'meridian'\nkeys = 'file:///keys'\n\
+             [[issuer.rule]]\nclaims = {{ sub = '{name}' }}\nnamespaces = ['orders']\n"
+        )
+    };
+    let both = format!("{}{}[[site]]", entry("a"), entry("b"));
+    let error = Description::parse(&text(&[("[[site]]", &both)])).unwrap_err();
+    assert!(
+        format!("{error:#}").contains("accept the same tokens"),
+        "{error:#}"
+    );
+}
+
+#[test]
 fn a_pair_gets_versions_and_shards_that_temporal_accepts() {
     let chosen = |increment, shards, taken: &[i64]| {
         let mut pair = described(&[]);

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use namespaces_keys::{Policy, Setting};
-use proto_failover::meridian::failover::v1::PairRecord;
+use namespaces_keys::{Backup, Policy, Setting};
+use proto_failover::meridian::failover::v1::{GatewayStatus, PairRecord};
 use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
 
 use super::{WITH_TEMPORAL, described};
@@ -294,6 +294,68 @@ fn an_edit_that_takes_access_away_is_refused() {
     // No cluster has that namespace, but a silent one might.
     access::check_kept(&renamed, &described(&[]), &armed()).unwrap();
     assert!(access::check_kept(&renamed, &described(&[]), &Observed::default()).is_err());
+}
+
+#[test]
+fn an_edit_that_locks_tokens_or_gateways_out_is_refused() {
+    let issuer = |name: &str, keys: &str| {
+        format!(
+            "[[issuer]]\nname = '{name}'\nissuer = 'id'\naudience = 'meridian'\nkeys = 'file:///{keys}'\n\
+             [[issuer.rule]]\nclaims = {{ sub = 'shop' }}\nnamespaces = ['orders']\n"
+        )
+    };
+    let with = |door: &str, keys: &str| {
+        let door = format!("[[client]]\nname = '{door}'\nnamespaces = []\n");
+        described(&[("[[site]]", &format!("{door}{}[[site]]", issuer("a", keys)))])
+    };
+    let before = with("door", "keys");
+    let check = |after: &Description| access::check_kept(&before, after, &armed());
+    check(&before).unwrap();
+    assert_refused(check(&with("door", "kyes")), "may lose their write access");
+    assert_refused(check(&with("doors", "keys")), "door would be revoked");
+
+    let at = |gateway: &str| Description {
+        gateway: Some(gateway.to_owned()),
+        ..described(&[])
+    };
+    let mut observed = armed();
+    access::check_kept(&at("a"), &at("b"), &observed).unwrap();
+    site(&mut observed, "west").gateways.push(GatewayStatus {
+        is_connected: true,
+        ..Default::default()
+    });
+    assert_refused(
+        access::check_kept(&at("a"), &at("b"), &observed),
+        "no longer be valid for a",
+    );
+}
+
+#[test]
+fn a_running_backup_stays_in_the_described_storage() {
+    let with = |storage: &str| {
+        described(&[(
+            "[[site]]",
+            &format!("[backups]\nstorage = '{storage}'\n[[site]]"),
+        )])
+    };
+    let before = with("file:///mnt/a/");
+    let mut observed = armed();
+    edit(&before, &with("file:///b"))
+        .check_backup_storage(&observed)
+        .unwrap();
+    orders(&mut observed, "west").backup = Some(Backup {
+        uri: "file:///mnt/a/orders".to_owned(),
+        retention: Duration::from_secs(86_400),
+    });
+    edit(&before, &with("file:///mnt"))
+        .check_backup_storage(&observed)
+        .unwrap();
+    for after in [with("file:///mnt/a/order"), described(&[])] {
+        assert_refused(
+            edit(&before, &after).check_backup_storage(&observed),
+            "would stop",
+        );
+    }
 }
 
 #[test]
