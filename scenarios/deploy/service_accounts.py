@@ -56,6 +56,7 @@ def add_issuer(pair: RunningPair, kubernetes: Kubernetes) -> None:
     with (pair.pair / "west/settings.yaml").open("a") as settings:
         settings.write("frontend.enablePrincipalPropagation: [{ value: true }]\n")
     pair.copy("west")
+    wait_for("west loads its settings", lambda: "reloaded the dynamic configuration" in pair.log("west"))
 
 
 def check_access(pair: RunningPair, kubernetes: Kubernetes, token: str) -> None:
