@@ -64,6 +64,10 @@ class SharedPair(RunningPair):
             require_failure(f"pair apply --dir {self.pair}", 1, message)
         description.write_text(text)
 
+        meridian(f"namespace backup disable -n billing {profile(self.pair, 'west')}")
+        wait_for("the backup is missed", lambda: any("backup of billing differs" in problem for problem in self.problems("description")))
+        meridian(f"pair apply --dir {self.pair}")
+
         configuration = self.hosts["west"].home / "west/meridian.yaml"
         configuration.write_text(configuration.read_text().replace('["billing:write"]', "["))
         wait_for("west keeps its rules", lambda: "the earlier one stays in use" in self.log("west"))
@@ -119,6 +123,13 @@ class SharedPair(RunningPair):
         meridian(f"pair apply --dir {self.pair}")
         require_failure(f"pair apply --dir {old} --timeout 1s", 5, "Copy no file from here")
 
+    def rotate_without_gateway(self) -> None:
+        self.running["gateway"].kill()
+        self.steps("rotate --ca")
+        self.copy("witness", "east", "west")
+        wait_for("the gateway is missed", lambda: "without shutting down" in "".join(self.problems("gateway")))
+        assert "had older files" in self.steps("rotate --clients-updated")["gateway"]
+
     def lose_directory(self) -> None:
         for name in NAMES:
             stop(self.running[name])
@@ -143,6 +154,7 @@ def main() -> None:
         pair.use_old_copy()
         pair.use_copy_of_revoked_operator()
         assert all(server.poll() is None for server in servers)
+        pair.rotate_without_gateway()
         pair.lose_directory()
 
 

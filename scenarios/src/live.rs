@@ -124,6 +124,7 @@ impl LiveArgs {
 
         let mut namespaces = None;
         let outcome = async {
+            progress.say("the counts include the calls of workers, which repeat those that fail");
             progress.say("reading the readiness of your namespaces");
             namespaces = Some(interrupts.or(readiness::read(&canary.sides)).await?);
             let watch = interrupts.or(HarmWatch::begin(&canary.sides[0])).await?;

@@ -38,6 +38,17 @@ pub struct KeyOptions {
     pub refresh_interval: Option<Duration>,
 }
 
+impl KeyOptions {
+    /// Returns the files that reading the keys needs.
+    pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        let sources = self.sources.iter().filter_map(|source| match source {
+            Source::File(path) => Some(path),
+            Source::Web(_) => None,
+        });
+        sources.chain(&self.trust).chain(&self.token_file)
+    }
+}
+
 /// What the keys of every issuer need.
 pub(crate) struct KeyDeps {
     pub web: WebClient,

@@ -225,7 +225,14 @@ impl Authorization {
             |it: &&Arc<Issuer>| it.name() == options.name && *it.keys.options() == options.keys;
         let keys = match running.issuers().iter().find(is_same) {
             Some(same) => same.keys.clone(),
-            None => Keys::start(options.keys.clone(), Some(&options.name), &self.0.key_deps).await,
+            None => {
+                Keys::start(
+                    options.keys.clone(),
+                    Some(&options.issuer),
+                    &self.0.key_deps,
+                )
+                .await
+            }
         };
         Arc::new(Issuer::with_rules(options, keys))
     }

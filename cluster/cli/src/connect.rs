@@ -4,6 +4,7 @@ use anyhow::Context;
 use clap::Args;
 use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
 use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile, TlsFiles, Unreachable};
+use cluster_runtime::terminal::shell_option;
 use proto_failover_service::meridian::{
     backup::v1::backup_service_client::BackupServiceClient,
     failover::v1::failover_service_client::FailoverServiceClient,
@@ -126,6 +127,13 @@ impl ConnectArgs {
         self.address.explicit().is_some()
     }
 
+    /// Returns the command line's flags that select the server, for a shell.
+    pub(crate) fn typed(&self) -> String {
+        let address = self.address.explicit().map(|value| ("--address", value));
+        let flags = address.into_iter().chain(self.client.typed());
+        Vec::from_iter(flags.map(|(flag, value)| shell_option(flag, value))).join(" ")
+    }
+
     /// Returns the value of `--identity`, or its default.
     pub fn caller(&self) -> String {
         match self.identity.is_empty() {
@@ -141,7 +149,16 @@ impl ConnectArgs {
             Some(channel) => (channel, inside::metadata().unwrap_or(profile.metadata)),
             None => {
                 let connection = profile.connect(&address).await;
-                let connection = connection.map_err(|error| self.name_flag(error))?;
+                let connection =
+                    connection.map_err(|error| match profile.unselected.as_slice() {
+                        names @ [_, ..] if !self.has_address() && self.other_address.is_none() => {
+                            let names = names.join(", ");
+                            error.context(format!(
+                                "no profile is selected; pass --profile with one of {names}"
+                            ))
+                        }
+                        _ => self.name_flag(error),
+                    })?;
                 (connection.channel, connection.metadata)
             }
         };

@@ -86,11 +86,13 @@ pub(crate) fn enum_name(name: &str, prefix: &str) -> String {
 
 /// A span as people say it.
 pub(crate) fn span(d: Duration) -> String {
+    const DAY_MS: u128 = 86_400_000;
     let ms = d.as_millis();
     match ms {
         0..1_000 => format!("{ms} ms"),
         1_000..60_000 => format!("{:.1} s", d.as_secs_f64()),
         60_000..3_600_000 => format!("{} min {} s", ms / 60_000, ms / 1_000 % 60),
+        _ if ms > DAY_MS && ms.is_multiple_of(DAY_MS) => format!("{} d", ms / DAY_MS),
         _ => format!("{} h {} min", ms / 3_600_000, ms / 60_000 % 60),
     }
 }

@@ -82,7 +82,10 @@ async fn request(args: &StatusArgs) -> anyhow::Result<Report> {
         wait: Some(duration_to_proto(wait)),
     };
     match server.failover().get_status(request).await {
-        Ok(response) => Ok(response.into_inner().into()),
+        Ok(response) => Ok(Report {
+            connection: args.global.connect.typed(),
+            ..response.into_inner().into()
+        }),
         Err(status) if status.code() == Code::Unimplemented => {
             anyhow::bail!(
                 "this needs a server with Meridian 0.6.0 or later; use `meridian readiness`"

@@ -2,7 +2,7 @@
 
 use clap::{
     Command,
-    error::{ContextKind, ContextValue},
+    error::{ContextKind, ContextValue, ErrorKind},
 };
 
 /// Each heading ends in "commands", by which the surface test finds the lists.
@@ -67,23 +67,31 @@ pub fn group_commands(root: Command) -> Command {
 /// Suggests `namespace switchover` for `meridian switchover`. clap compares only the names of one
 /// level, and would suggest `failover`, which moves nothing.
 pub fn suggest_nested(root: &Command, mut error: clap::Error) -> clap::Error {
-    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
-        return error;
-    };
-    if std::env::args_os()
-        .nth(1)
-        .is_none_or(|first| first != **typed)
-    {
-        return error;
+    let first = std::env::args_os().nth(1).unwrap_or_default();
+    let first = first.to_string_lossy();
+    let groups = root.get_subcommands();
+    let groups = groups.filter(|group| group.find_subcommand(&*first).is_some());
+    let mut meant = Vec::from_iter(groups.map(|group| format!("{} {first}", group.get_name())));
+    if first == "version" {
+        meant.push("--version".to_owned());
     }
-    let groups = root
-        .get_subcommands()
-        .filter(|group| group.find_subcommand(typed).is_some());
-    let meant = Vec::from_iter(groups.map(|group| format!("{} {typed}", group.get_name())));
-    if !meant.is_empty() {
+    let is_unknown = matches!(error.get(ContextKind::InvalidSubcommand),
+        Some(ContextValue::String(typed)) if *typed == first);
+    let is_misused = matches!(
+        error.kind(),
+        ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand
+    );
+    if is_unknown && !meant.is_empty() {
         error.insert(
             ContextKind::SuggestedSubcommand,
             ContextValue::Strings(meant),
+        );
+    } else if is_misused && !meant.is_empty() {
+        // `failover` and `backup` exist at both levels.
+        let tips = (meant.iter()).map(|it| format!("there is also 'meridian {it}'").into());
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(tips.collect()),
         );
     }
     error

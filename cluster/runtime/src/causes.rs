@@ -1,7 +1,9 @@
 //! Shows each cause once on a page. One failed database otherwise ends every line with its error.
 
 /// A shorter text is not worth a reference, and may be equal by chance.
-const CAUSE_BYTES_MIN: usize = 30;
+const TEXT_BYTES_MIN: usize = 30;
+/// Unrelated faults end with the same error of the operating system, which is shorter than this.
+const CAUSE_BYTES_MIN: usize = 45;
 
 /// The texts that a page has shown so far.
 #[derive(Debug, Default)]
@@ -11,14 +13,15 @@ impl ShownCauses {
     /// Returns the text without the end that an earlier one has shown, or `None` if nothing is new.
     /// Texts are chains of causes, separated by `: `.
     pub fn shorten(&mut self, text: &str) -> Option<String> {
-        let is_shown = |part: &str| {
-            CAUSE_BYTES_MIN <= part.len() && self.0.iter().any(|shown| shown.contains(part))
+        let is_shown = |part: &str, bytes_min| {
+            bytes_min <= part.len() && self.0.iter().any(|shown| shown.contains(part))
         };
-        if is_shown(text) {
+        if is_shown(text, TEXT_BYTES_MIN) {
             return None;
         }
         let mut separators = text.match_indices(": ");
-        let repeat = separators.find(|(at, separator)| is_shown(&text[at + separator.len()..]));
+        let repeat = separators
+            .find(|(at, separator)| is_shown(&text[at + separator.len()..], CAUSE_BYTES_MIN));
         self.0.push(text.to_owned());
         match repeat.map(|(at, _)| &text[..at]) {
             None => Some(text.to_owned()),
@@ -46,9 +49,9 @@ mod tests {
         );
         assert_eq!(shown.shorten(&format!("west: {cause}")), None);
         assert_eq!(shown.shorten(&first), None);
-        assert_eq!(
-            shown.shorten("east is slow: check it").unwrap(),
-            "east is slow: check it"
-        );
+        for server in ["east", "the issuer"] {
+            let text = format!("cannot reach {server}: Connection refused (os error 111)");
+            assert_eq!(shown.shorten(&text), Some(text));
+        }
     }
 }

@@ -32,7 +32,7 @@ use crate::{
     node::own_cluster,
     otlp,
     output::Output,
-    statsd, stopped, tls,
+    statsd, stopped, tls, working_directory,
 };
 
 /// The time for the last spans and metrics after the node has stopped.
@@ -129,7 +129,11 @@ async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
     };
     config.check_ports(&roles)?;
     if args.check {
-        return check(&source, &config).await;
+        let checked = check(&source, &config).await;
+        return match working_directory::advice(&config, &source) {
+            Some(advice) => checked.context(advice),
+            None => checked,
+        };
     }
     logs(&config)?;
     for note in crate::trust_notes::find(&config).await {
@@ -177,6 +181,17 @@ async fn check(source: &Path, config: &NodeConfig) -> anyhow::Result<ExitCode> {
     datastore::check_files(config)?;
     let mut notes = config.notices.clone();
     notes.extend(crate::node::provider_problems(config));
+    let issuers = config.authorization.iter().flat_map(|it| &it.issuers);
+    notes.extend(issuers.flat_map(|issuer| {
+        let missing = issuer.keys.files().filter(|file| !file.exists());
+        missing.map(|file| {
+            format!(
+                "{} is missing, so the keys of {} cannot be read",
+                file.display(),
+                issuer.name
+            )
+        })
+    }));
     notes.extend(crate::trust_notes::find(config).await);
     if let Some(dynamic) = &config.dynamic {
         notes.extend(dynamic::check(dynamic)?);
@@ -216,6 +231,7 @@ async fn run_schema(command: SchemaCommand, output: Output) -> anyhow::Result<Ex
     | SchemaCommand::Restored(AuditedArgs { database: args, .. })
     | SchemaCommand::ChangeKey(AuditedArgs { database: args, .. })) = &command;
     let config = config::load(&args.config)?;
+    working_directory::check_database(&config, &args.config)?;
     match command {
         SchemaCommand::Setup(_) => of_each(&config, SchemaAction::Setup, output)
             .await

@@ -29,6 +29,7 @@ mod trust_notes;
 )]
 mod up;
 mod witness;
+mod working_directory;
 
 pub use backup::{BackupArgs, backup, backup_with};
 pub use cluster_config as config;

@@ -90,9 +90,15 @@ pub(crate) async fn report(
             .and_then(|it| it.successors.get(&judged.namespace.id));
         judged.successor = judged.successor.or_else(|| witnessed.cloned());
         let state = states.get(judged.namespace.name.as_str()).copied();
-        let operation = last.operations.get(judged.namespace.id.as_str());
-        let (availability, availability_detail) =
-            availability::of(&judged, &here, &clusters, operation);
+        let overdue = deps.cluster.monitor.standby_overdue_for(&judged.namespace);
+        let known = availability::Circumstances {
+            here: &here,
+            clusters: &clusters,
+            last: last.operations.get(judged.namespace.id.as_str()),
+            is_standby_overdue: overdue.is_some(),
+            has_lost_witness: (witness.as_ref()).is_some_and(|it| !it.status.error.is_empty()),
+        };
+        let (availability, availability_detail) = availability::of(&judged, &known);
         NamespaceStatus {
             availability: availability.into(),
             availability_detail,
@@ -118,6 +124,7 @@ pub(crate) async fn report(
             &own,
             only.is_none(),
         ));
+        deviations.extend(pair::retention_problem(&here, record, &stored));
     }
     for report in gateways.iter_mut().filter_map(|it| it.report.as_mut()) {
         report.files.clear();

@@ -188,7 +188,7 @@ FAULTS = {
     "slow-link": Fault(Scope.CLUSTER, applying(lambda t: both_ways(*t.uplink(), delay_seconds=0.3)), "the link .* is slow"),
     "one-way-link": Fault(Scope.CLUSTER, applying(lambda t: [Rule(*t.uplink(), loss=1)]), "no response from {site}"),
     "flapping-link": Fault(Scope.CLUSTER, flapping(lambda t: both_ways(*t.uplink(), loss=1)), "the link .* flaps"),
-    "unreachable-witness": Fault(Scope.PART, applying(cut_witness), "{site}: .*witness"),
+    "unreachable-witness": Fault(Scope.PART, applying(cut_witness), "in {site}, .*witness"),
     "flapping-peer-link": Fault(Scope.SHARED, flapping(cut_peer), "the link .* flaps", seconds=120, writable_share_min=0.9),
     "witness-without-quorum": Fault(Scope.SHARED, freezing(lambda _: [f"etcd-{port}" for port in WITNESS_PORTS[:2]]), ": .*witness"),
     "full-witness": Fault(Scope.SHARED, fill_witness, "witness.*(full|space exceeded)"),

@@ -63,7 +63,8 @@ pub(super) fn build(root: &Path, use_pgo: bool) -> anyhow::Result<PathBuf> {
     Ok(binary)
 }
 
-/// Returns the `llvm-profdata` that `LLVM_PROFDATA` names, or else rustup's. Warns if there is none.
+/// Returns the `llvm-profdata` that `LLVM_PROFDATA` names, or else rustup's, or else a matching
+/// one from the path. Warns if there is none.
 fn find_profdata() -> anyhow::Result<Option<PathBuf>> {
     if let Some(program) = std::env::var_os("LLVM_PROFDATA") {
         // Otherwise a wrong path would fail only after the first build.
@@ -74,11 +75,34 @@ fn find_profdata() -> anyhow::Result<Option<PathBuf>> {
     if program.exists() {
         return Ok(Some(program));
     }
+    // The format of a profile changes between major releases of LLVM.
+    let rustc = output(Command::new("rustc").arg("-vV"))?;
+    let wanted = llvm_major(&rustc).context("rustc does not name its LLVM version")?;
+    for name in [
+        format!("llvm-profdata-{wanted}"),
+        "llvm-profdata".to_owned(),
+    ] {
+        let printed = output(Command::new(&name).arg("--version"));
+        if printed.is_ok_and(|text| llvm_major(&text) == Some(wanted)) {
+            return Ok(Some(name.into()));
+        }
+    }
     eprintln!(
         "warning: building without profile-guided optimisation; to enable it, run \
          `rustup component add llvm-tools`, or set LLVM_PROFDATA"
     );
     Ok(None)
+}
+
+/// Reads `LLVM version 21.1.3`, which rustc prints with a colon.
+fn llvm_major(text: &str) -> Option<u32> {
+    let version = text.split_once("LLVM version")?.1;
+    version
+        .trim_start_matches([':', ' '])
+        .split('.')
+        .next()?
+        .parse()
+        .ok()
 }
 
 fn rustc_print(what: &str) -> anyhow::Result<String> {
@@ -161,4 +185,17 @@ fn free_port_base() -> anyhow::Result<u16> {
         .step_by(200)
         .find(|base| (*base..base + 200).all(is_free))
         .context("found no 200 free ports for training")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_llvm_version_is_read_from_rustc_and_from_llvm_profdata() {
+        let texts = [
+            "release: 1.93.0\nLLVM version: 21.1.8\n",
+            "Debian LLVM version 14.0.6\n  Optimized build.",
+            "unknown option",
+        ];
+        assert_eq!(texts.map(super::llvm_major), [Some(21), Some(14), None]);
+    }
 }

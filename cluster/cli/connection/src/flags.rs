@@ -96,6 +96,19 @@ impl From<&TlsFiles> for ClientFlags {
 }
 
 impl ClientFlags {
+    /// Returns those on the command line that name a profile, a file or a server, with their values.
+    pub fn typed(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let flags = [
+            ("--config-file", &self.config_file),
+            ("--profile", &self.profile),
+            ("--tls-ca-path", &self.tls_ca_path),
+            ("--tls-cert-path", &self.tls_cert_path),
+            ("--tls-key-path", &self.tls_key_path),
+            ("--tls-server-name", &self.tls_server_name),
+        ];
+        (flags.into_iter()).filter_map(|(name, flag)| Some((name, flag.as_ref()?.explicit()?)))
+    }
+
     /// Returns flags that select another profile of the same file, with no overrides.
     #[must_use]
     pub fn only_profile(&self, name: &str) -> Self {

@@ -26,6 +26,8 @@ pub struct Profile {
     pub namespace: String,
     /// The API key and the other headers to send with every call.
     pub metadata: MetadataMap,
+    /// The file's profiles, if none is selected and no variable sets the address.
+    pub unselected: Vec<String>,
     /// The name of the profile that set the namespace, if one did.
     namespace_from: Option<String>,
     /// Set if the API key comes from the file, and no flag or variable accepts plaintext.
@@ -53,6 +55,7 @@ pub(crate) enum Transport {
 #[derive(Default)]
 struct Layer {
     profile_name: Option<String>,
+    unselected: Vec<String>,
     address: Option<String>,
     namespace: Option<String>,
     api_key: Option<String>,
@@ -86,10 +89,15 @@ impl Profile {
                 .to_owned(),
             header: flags.api_key_header.to_ascii_lowercase(),
         });
+        let unselected = match overrides.address {
+            Some(_) => Vec::new(),
+            None => file.unselected.clone(),
+        };
         let mut merged = Layer::default();
         merged.apply(file);
         merged.apply(overrides);
         Ok(Self {
+            unselected,
             namespace_from,
             key_scope,
             metadata: merged.metadata(&flags.api_key_header)?,
@@ -146,6 +154,7 @@ impl Layer {
         };
         Ok(Self {
             profile_name: None,
+            unselected: Vec::new(),
             address: environment.get("TEMPORAL_ADDRESS"),
             namespace: environment.get("TEMPORAL_NAMESPACE"),
             api_key: environment.get("TEMPORAL_API_KEY"),

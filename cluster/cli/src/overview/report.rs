@@ -27,6 +27,9 @@ pub(super) struct Report {
     pub problems: Vec<Problem>,
     pub last_event: Option<Event>,
     pub events_error: Option<String>,
+    /// The flags with which the operator has reached the cluster.
+    #[serde(skip)]
+    pub connection: String,
 }
 
 #[derive(Serialize)]
@@ -129,6 +132,7 @@ impl From<wire::GetStatusResponse> for Report {
                 .collect(),
             problems: response.problems.into_iter().map(Problem::from).collect(),
             last_event: response.last_operation.map(Event::from),
+            connection: String::new(),
             events_error: sentence(&response.operations_error),
         }
     }

@@ -24,7 +24,7 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
         copies(report),
         problems(report, causes),
         last_event(report, causes),
-        next_steps(&groups, causes),
+        next_steps(report, &groups, causes),
     ];
     sections.retain(|section| !section.is_empty());
     sections.join(&String::new())
@@ -69,7 +69,8 @@ fn headline(report: &Report) -> String {
         }
         (0, _) => "NOT REPLICATED  no namespace has a standby".to_owned(),
         (_, 0) => format!("PROTECTED  {total} {of_all}"),
-        _ => format!("NOT PROTECTED  {exposed} {of_all}"),
+        (_, 1) => format!("NOT PROTECTED  1 {of_all} is at risk"),
+        _ => format!("NOT PROTECTED  {exposed} {of_all} are at risk"),
     }
 }
 
@@ -312,7 +313,11 @@ fn describe(event: &Event, causes: &mut ShownCauses) -> Vec<String> {
     [summary].into_iter().chain(reasons).collect()
 }
 
-fn next_steps(groups: &[Vec<&Namespace>], causes: &mut ShownCauses) -> Vec<String> {
+fn next_steps(
+    report: &Report,
+    groups: &[Vec<&Namespace>],
+    causes: &mut ShownCauses,
+) -> Vec<String> {
     let mut lines = Vec::new();
     for group in groups.iter().take(GROUPS_SHOWN) {
         let Some(cause) = &group[0].cause else {
@@ -335,6 +340,19 @@ fn next_steps(groups: &[Vec<&Namespace>], causes: &mut ShownCauses) -> Vec<Strin
                 .chain(group[0].remedy.clone())
                 .map(|line| format!("    {line}")),
         );
+        let names_one = (group[0].remedy.as_ref()).is_some_and(|it| it.contains("--namespace"));
+        if names_one && 1 < group.len() {
+            lines.push(format!(
+                "    Do that for each of these {} namespaces",
+                group.len()
+            ));
+        }
+    }
+    if !report.connection.is_empty() && lines.iter().any(|line| line.contains("`meridian ")) {
+        let (cluster, flags) = (&report.cluster, &report.connection);
+        lines.push(format!(
+            "  To run a command against {cluster}, add: {flags}"
+        ));
     }
     titled("What to do", lines.into_iter())
 }

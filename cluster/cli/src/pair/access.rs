@@ -56,6 +56,16 @@ pub(super) fn check_kept(
         );
     }
     for old in &before.issuers {
+        let known = Vec::from_iter(old.preceding(&before.issuers));
+        if let Some(new) =
+            (old.preceding(&after.issuers)).find(|new| known.iter().all(|it| it.keys != new.keys))
+        {
+            bail!(
+                "{} comes before {}, and would decide about its tokens if it has their keys. Move it down. {REMEDY}",
+                new.name,
+                old.name
+            );
+        }
         for (rule, name) in old
             .rules
             .iter()
@@ -85,7 +95,7 @@ pub(super) fn check_kept(
     );
     if let Some((old, new)) = before.gateway.as_ref().zip(after.gateway.as_ref()) {
         ensure!(
-            old.eq_ignore_ascii_case(new) || !has_gateways,
+            old.eq_ignore_ascii_case(new),
             "the gateways' certificate would no longer be valid for {old}, which clients may use. {REMEDY}"
         );
     }

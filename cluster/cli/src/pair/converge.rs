@@ -1,8 +1,10 @@
 //! Runs the planned actions one at a time, until the clusters match their description or only the
 //! operator can continue.
 
+use std::collections::BTreeSet;
+
 use anyhow::bail;
-use proto_failover::meridian::failover::v1 as wire;
+use proto_failover::meridian::failover::v1::{self as wire, ProblemKind};
 
 use super::{
     action::{Action, Change},
@@ -29,8 +31,8 @@ enum Round {
     NeedsHosts(Vec<Step>, Vec<Action>),
     /// Waiting changes nothing, because the rest needs a migration, or this is a dry run.
     Stopped(Vec<Step>, Vec<Action>),
-    /// With whether any gateway is connected.
-    Judged(Vec<PairNamespace>, bool),
+    /// With the warnings.
+    Judged(Vec<PairNamespace>, BTreeSet<String>),
 }
 
 impl Convergence<'_> {
@@ -75,13 +77,8 @@ impl Convergence<'_> {
                         )
                         .await;
                 }
-                Ok(Round::Judged(all, has_gateway)) => {
-                    // No step, because the gateways may start only with the application.
-                    if self.sites.description.gateway.is_some() && !has_gateway {
-                        let text =
-                            "no gateway is connected to the sites, so its clients reach no cluster";
-                        report.warnings.push(text.to_owned());
-                    }
+                Ok(Round::Judged(all, warnings)) => {
+                    report.warnings.extend(warnings);
                     report.namespaces = all;
                     return Ok(());
                 }
@@ -133,11 +130,11 @@ impl Convergence<'_> {
             return Ok(Round::Stopped(migration, actions));
         }
         let has_gateway = observed.gateways().any(|it| it.is_connected);
-        Ok(Round::Judged(limited(self.judge()).await?, has_gateway))
+        limited(self.judge(has_gateway)).await
     }
 
-    /// Returns the worse of the sites' verdicts for each described namespace.
-    async fn judge(&self) -> anyhow::Result<Vec<PairNamespace>> {
+    /// Takes the worse of the sites' verdicts for each described namespace.
+    async fn judge(&self, has_gateway: bool) -> anyhow::Result<Round> {
         let description = self.sites.description;
         let mut reports = Vec::new();
         for site in &description.sites {
@@ -148,7 +145,7 @@ impl Convergence<'_> {
             let mut statuses = Vec::new();
             for (site, report) in &reports {
                 // A site that has not received the change would vouch for the old protection.
-                let status = report.iter().find(|one| {
+                let status = report.namespaces.iter().find(|one| {
                     one.namespace == namespace.name
                         && expected(description, namespace) <= one.configured()
                 });
@@ -167,7 +164,20 @@ impl Convergence<'_> {
                     .map(PairNamespace::from),
             );
         }
-        Ok(verdicts)
+        // These are the problems that an edit can cause, and that only the hosts can find.
+        let is_relevant = |problem: &wire::Problem| match problem.kind() {
+            ProblemKind::Backup | ProblemKind::TokenIssuer | ProblemKind::Description => true,
+            ProblemKind::Gateway => has_gateway,
+            _ => false,
+        };
+        let problems = reports.into_iter().flat_map(|(_, report)| report.problems);
+        let mut warnings = BTreeSet::from_iter(problems.filter(is_relevant).map(|it| it.detail));
+        // No step, because the gateways may start only with the application.
+        if description.gateway.is_some() && !has_gateway {
+            let text = "no gateway is connected to the sites, so its clients reach no cluster";
+            warnings.insert(text.to_owned());
+        }
+        Ok(Round::Judged(verdicts, warnings))
     }
 }
 

@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use proto_failover::meridian::failover::v1::{
     DescribedNamespace, PairGeneration, PairRecord, Protection, RecordPairRequest,
 };
+use proto_messages::time::duration_to_proto;
 use serde::{Deserialize, Serialize};
 use tonic::Code;
 
@@ -143,6 +144,8 @@ fn namespaces(description: &Description, observed: &Observed) -> Vec<DescribedNa
         DescribedNamespace {
             name: namespace.name.clone(),
             protection: protection.into(),
+            retention: namespace.retention.map(duration_to_proto),
+            backup_retention: namespace.backup_retention.map(duration_to_proto),
         }
     });
     described.collect()

@@ -148,7 +148,9 @@ impl<'a> Rotation<'a> {
     async fn steps_for_hosts(&self) -> anyhow::Result<Vec<Step>> {
         let mut waiting = Waiting::start();
         loop {
-            let steps = self.steps()?.outstanding(&self.sites().observe().await);
+            let (finder, observed) = (self.steps()?, self.sites().observe().await);
+            let mut steps = finder.outstanding(&observed);
+            steps.extend(finder.for_vanished_gateways(&observed));
             if steps.is_empty() || waiting.has_lasted(self.args.wait_for_steps(&self.report)) {
                 return Ok(steps);
             }

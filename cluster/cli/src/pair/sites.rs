@@ -12,7 +12,7 @@ use cluster_cli_connection::{TlsFiles, Unreachable};
 use futures::future::join_all;
 use namespaces_keys::{BackupSetting, Setting, SyncPair};
 use proto_failover::meridian::failover::v1::{
-    GetStatusRequest, ListHostFilesRequest, NamespaceStatus,
+    GetStatusRequest, GetStatusResponse, ListHostFilesRequest,
 };
 use proto_messages::{
     temporal::api::{enums::v1::NamespaceState, workflowservice::v1::DescribeNamespaceResponse},
@@ -110,7 +110,7 @@ impl<'a> Sites<'a> {
     }
 
     /// Returns the verdicts of `meridian status` at a site.
-    pub(super) async fn status(&self, site: &str) -> anyhow::Result<Vec<NamespaceStatus>> {
+    pub(super) async fn status(&self, site: &str) -> anyhow::Result<GetStatusResponse> {
         let server = self.connect(site).await?;
         let status = server
             .failover()
@@ -118,8 +118,7 @@ impl<'a> Sites<'a> {
             .await;
         Ok(status
             .with_context(|| server.cannot("read the status"))?
-            .into_inner()
-            .namespaces)
+            .into_inner())
     }
 
     /// Whether a site may still be missing runs that are older than its replica.

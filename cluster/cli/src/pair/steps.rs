@@ -4,6 +4,7 @@
 //! they disappear when they are done. The other holders cannot be observed, so only the command that
 //! changes their files prints their steps.
 
+mod gateways;
 mod loaded;
 
 use std::{
@@ -13,7 +14,7 @@ use std::{
 
 use certs::{Peer, Served};
 use cluster_runtime::terminal::shell_word;
-use proto_failover::meridian::failover::v1::{GatewayStatus, HostFiles};
+use proto_failover::meridian::failover::v1::HostFiles;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::Serialize;
 
@@ -79,6 +80,16 @@ impl<'a> Steps<'a> {
 
     /// Returns the steps for the witness and the sites. A standby comes before the active site.
     pub(super) fn outstanding(&self, observed: &Observed) -> Vec<Step> {
+        // No site has vouched for this directory's generation, so its files could undo a revocation.
+        if let Some(site) = observed.rejecting.first()
+            && observed.clusters.is_empty()
+            && self.directory.state.has_run
+        {
+            let text = "it runs, but rejects this directory's operator certificate, which a newer copy of the \
+                        directory may have revoked. Copy no file from here; see \
+                        docs/guides/maintain-a-pair.md#share-the-directory";
+            return vec![Step::new(site, text)];
+        }
         let members = self.description.witness_members();
         let witness = members
             .iter()
@@ -93,34 +104,8 @@ impl<'a> Steps<'a> {
                     .map(|text| Step::new(&site.name, text)),
             );
         }
-        steps.extend(
-            self.for_gateways(observed)
-                .map(|text| Step::new(GATEWAY, text)),
-        );
+        steps.extend(self.for_connected_gateways(observed));
         steps
-    }
-
-    /// Gateways before release 0.7.0 report no files, and a stopped one reads them when it starts.
-    fn for_gateways(&self, observed: &Observed) -> Option<String> {
-        self.description.gateway.as_ref()?;
-        // With Helm, each release has the same secrets for them.
-        let (folder, copy) = if self.description.helm {
-            let text = "apply the secrets of their site".to_owned();
-            (self.description.master().name.as_str(), text)
-        } else {
-            let text = format!(
-                "copy {} to them; no restart is needed",
-                self.directory.shown(GATEWAY)
-            );
-            (GATEWAY, text)
-        };
-        let is_behind = |gateway: &&GatewayStatus| {
-            let files = gateway.report.as_ref().map_or(&[][..], |it| &it.files);
-            gateway.is_connected && self.need_for_files(folder, files) == Some(Need::Copy)
-        };
-        let names = BTreeSet::from_iter(observed.gateways().filter(is_behind).map(|it| &*it.name));
-        let names = Vec::from_iter(names).join(", ");
-        (!names.is_empty()).then(|| format!("{names} still use older files: {copy}"))
     }
 
     /// Returns the steps for changed files that no host reports.
@@ -228,14 +213,16 @@ impl<'a> Steps<'a> {
             );
         }
         let ips = Vec::from_iter(site.hosts.iter().map(|host| host.ip.to_string()));
-        self.start(
-            name,
-            &if ips.is_empty() {
-                site.address.clone()
-            } else {
-                ips.join(", ")
-            },
-        )
+        let hosts = if ips.is_empty() {
+            site.address.clone()
+        } else {
+            ips.join(", ")
+        };
+        let mut text = self.start(name, &hosts);
+        if !site.database.is_sqlite() {
+            text += ", which reads DATABASE_PASSWORD from the file environment in that folder";
+        }
+        text
     }
 
     pub(super) fn start(&self, folder: &str, hosts: &str) -> String {
@@ -246,16 +233,6 @@ impl<'a> Steps<'a> {
     }
 
     fn for_site(&self, site: &Site, observed: &Observed) -> Vec<String> {
-        // No site has vouched for this directory's generation, so its files could undo a revocation.
-        let is_unchecked = self.directory.state.has_run && observed.clusters.is_empty();
-        if is_unchecked && observed.rejecting.contains(&site.name) {
-            return vec![
-                "it runs, but rejects this directory's operator certificate, which a newer copy of the \
-                 directory may have revoked. Copy no file from here; see \
-                 docs/guides/maintain-a-pair.md#share-the-directory"
-                    .to_owned(),
-            ];
-        }
         let database = site.database.location();
         let Some(cluster) = observed.clusters.get(&site.name) else {
             let mut text = format!(

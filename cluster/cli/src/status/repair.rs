@@ -163,6 +163,10 @@ async fn send_lacking(server: &Server, args: &RepairArgs, to: &str) -> anyhow::R
         if found.old_copy {
             lines.push(found.reason.clone());
         }
+        if found.reason.contains("PermissionDenied") {
+            let text = "a cluster may not ask its peer to resend; run this as an administrator against the cluster that has the runs";
+            lines.push(text.to_owned());
+        }
         if found.sent_again > 0 {
             lines.push(format!(
                 "{} runs are being resent; run `meridian replication status` to see when they have arrived",

@@ -59,3 +59,17 @@ async fn configurations_are_checked_without_starting() {
         missing.2
     );
 }
+
+#[tokio::test]
+async fn a_database_is_not_created_outside_the_folder_of_its_site() {
+    let dir = tempfile::tempdir().expect("folder");
+    let path = dir.path().join("config.yaml");
+    let text = format!("{GOOD}dynamicConfigClient: {{ filepath: site-settings.yaml }}");
+    std::fs::write(&path, text).expect("write");
+    std::fs::write(dir.path().join("site-settings.yaml"), "{}").expect("write");
+    for command in [["schema", "upgrade"], ["server", "--check"]] {
+        let file = path.to_string_lossy();
+        let (good, _, errors) = run(&[command[0], command[1], "--config", &file]).await;
+        assert!(!good && errors.contains("run this in"), "{errors}");
+    }
+}

@@ -84,6 +84,9 @@ async fn a_nested_command_is_suggested_with_its_group() {
     for (typed, meant) in [
         ("switchover", "namespace switchover"),
         ("evacuate", "cluster evacuate"),
+        ("failover", "meridian namespace failover"),
+        ("backup", "meridian namespace backup"),
+        ("version", "--version"),
     ] {
         let (good, _, errors) = run(&[typed, "--to", "east"]).await;
         assert!(!good && errors.contains(meant), "{errors}");

@@ -32,6 +32,15 @@ pub(crate) async fn follow_cores(datastore: &mut DatastoreConfig) {
                 max_conns = server.pool_size,
                 "sized the connection pool"
             );
+            let wanted = size(cores, u32::MAX);
+            if server.pool_size < wanted {
+                tracing::warn!(
+                    wanted_max_conns = wanted,
+                    wanted_database_limit = wanted * LIMIT_DIVISOR,
+                    "the database's connection limit caps this host's commit lanes; raise \
+                     max_connections, or set maxConns if few hosts share the database"
+                );
+            }
         }
         Err(error) => {
             tracing::warn!(%error, "cannot read the database's connection limit; using the default maxConns")

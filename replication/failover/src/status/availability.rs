@@ -1,6 +1,6 @@
 //! Decides whether a namespace's workflows run, which is the first thing that an operator asks. Pure.
 
-use namespaces::SyncPhase;
+use namespaces::{Namespace, SyncPhase};
 use proto_failover::meridian::failover::v1::{
     Availability, ClusterStatus, Operation, OperationKind, ReadinessState, ServingState,
 };
@@ -8,13 +8,20 @@ use proto_ids::ClusterName;
 
 use crate::readiness::Judged;
 
-/// Returns the verdict and its reason. `last` is the namespace's newest operation.
-pub(super) fn of(
-    judged: &Judged,
-    here: &ClusterName,
-    clusters: &[ClusterStatus],
-    last: Option<&Operation>,
-) -> (Availability, String) {
+/// What this cluster knows besides a namespace's verdicts.
+pub(super) struct Circumstances<'a> {
+    pub here: &'a ClusterName,
+    pub clusters: &'a [ClusterStatus],
+    /// The namespace's newest operation.
+    pub last: Option<&'a Operation>,
+    /// Whether this host has found the namespace's standby overdue.
+    pub is_standby_overdue: bool,
+    pub has_lost_witness: bool,
+}
+
+/// Returns the verdict and its reason.
+pub(super) fn of(judged: &Judged, known: &Circumstances<'_>) -> (Availability, String) {
+    let Circumstances { here, clusters, .. } = *known;
     let active = (judged.successor.as_ref()).unwrap_or(&judged.namespace.active_cluster);
     let report = clusters.iter().find(|it| it.name == active.as_str());
     let state = report.and_then(|it| Some(it.serving.as_ref()?.state()));
@@ -54,18 +61,14 @@ pub(super) fn of(
             format!("{active} has taken over, and {here} has not applied that yet"),
         );
     }
-    of_serving_cluster(judged, here, last)
+    of_serving_cluster(judged, known)
 }
 
 fn only_side_services_fail(judged: &Judged) -> bool {
     (judged.verdicts.iter()).any(|it| it.state() == ReadinessState::Degraded)
 }
 
-fn of_serving_cluster(
-    judged: &Judged,
-    here: &ClusterName,
-    last: Option<&Operation>,
-) -> (Availability, String) {
+fn of_serving_cluster(judged: &Judged, known: &Circumstances<'_>) -> (Availability, String) {
     let namespace = &judged.namespace;
     let active = &namespace.active_cluster;
     let has = |state| judged.verdicts.iter().any(|it| it.state() == state);
@@ -88,23 +91,24 @@ fn of_serving_cluster(
         && let Some(standby) = sync.standby.filter(|it| lost.contains(&it.as_str()))
     {
         // A standby that has lost its database does not learn that the active cluster has gone on.
-        let waits = if active == here {
+        let waits = if active == known.here {
             sync.phase != SyncPhase::CatchingUp
         } else {
             judged.waits_for_standby != Some(false)
         };
         if waits {
-            return (
-                Availability::Down,
-                format!("writes in {active} wait for the standby {standby}, which is unavailable"),
-            );
+            return of_waiting_cluster(namespace, standby, known);
         }
     }
     if lost.is_empty() || lost.len() < judged.verdicts.len() {
         return (Availability::Running, format!("workflows run in {active}"));
     }
     let lost = lost.join(" and ");
-    let last = last.filter(|it| it.failover_version == namespace.failover_version.get());
+    // Only the phase shows that the standby has not been back since the operation.
+    let is_catching_up =
+        (namespace.synchronous()).is_some_and(|it| it.phase == SyncPhase::CatchingUp);
+    let version = namespace.failover_version.get();
+    let last = (known.last).filter(|it| is_catching_up && it.failover_version == version);
     match last.and_then(|it| it.request.as_ref()).map(|it| it.kind()) {
         Some(OperationKind::Automatic) => (
             Availability::TakenOver,
@@ -119,4 +123,28 @@ fn of_serving_cluster(
             format!("workflows run in {active}, and the standby {lost} is unavailable"),
         ),
     }
+}
+
+/// For an active cluster whose writes wait for a standby that has not responded to the status in time.
+fn of_waiting_cluster(
+    namespace: &Namespace,
+    standby: &ClusterName,
+    known: &Circumstances<'_>,
+) -> (Availability, String) {
+    let active = &namespace.active_cluster;
+    let is_slow = |it: &ClusterStatus| {
+        it.name == standby.as_str()
+            && (it.serving.as_ref()).is_some_and(|it| it.state() == ServingState::Slow)
+    };
+    let may_be_deposed =
+        active == known.here && known.has_lost_witness && namespace.automatic_policy().is_some();
+    let (availability, state) = if known.clusters.iter().any(is_slow) && !known.is_standby_overdue {
+        (Availability::Impaired, "is slow")
+    } else if may_be_deposed {
+        (Availability::Unknown, "is unavailable or has taken over")
+    } else {
+        (Availability::Down, "is unavailable")
+    };
+    let detail = format!("writes in {active} wait for the standby {standby}, which {state}");
+    (availability, detail)
 }

@@ -60,7 +60,8 @@ pub(super) fn problem(cluster: &str, backup: &BackupStatus) -> Option<Problem> {
     let state = match backup.latest_time {
         _ if backup.needs_successor => "has stopped",
         _ if backup.is_current && has_loss => "cannot restore some times",
-        _ if backup.is_current => return None,
+        _ if backup.is_current && backup.error.is_empty() => return None,
+        _ if backup.is_current => "is still current, but fails",
         Some(_) => "is behind",
         None => "cannot restore any time yet",
     };

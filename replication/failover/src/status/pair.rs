@@ -1,12 +1,14 @@
 //! Compares the gateways and the namespaces with what should be there. Pure.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_runtime::terminal::counted;
+use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
     CertificateFacts, GatewayStatus, NamespaceStatus, PairRecord, Problem, ProblemKind, Protection,
 };
 use proto_ids::{ClusterName, Timestamp};
+use proto_messages::time::duration_from_proto;
 
 use super::problems::of_certificate;
 
@@ -92,6 +94,36 @@ pub(super) fn description_problems(
     details.into_iter().map(problem).collect()
 }
 
+/// Compares the retentions of the namespaces and of their backups.
+pub(super) fn retention_problem(
+    here: &ClusterName,
+    pair: &PairRecord,
+    namespaces: &[Arc<Namespace>],
+) -> Option<Problem> {
+    let differs = |wanted: Option<&_>, running: Option<Duration>| {
+        wanted.is_some() && Some(duration_from_proto(wanted)) != running
+    };
+    let managed = (pair.namespaces.iter()).filter(|it| it.protection() != Protection::Unspecified);
+    let different = managed.filter(|described| {
+        namespaces.iter().any(|it| {
+            it.name.as_str() == described.name
+                && (differs(described.retention.as_ref(), Some(it.retention))
+                    || differs(
+                        described.backup_retention.as_ref(),
+                        it.backup().map(|it| it.retention),
+                    ))
+        })
+    });
+    let names = Vec::from_iter(different.map(|it| it.name.as_str()));
+    (!names.is_empty()).then(|| {
+        let detail = format!(
+            "the retention or the backup of {} differs from pair.toml; run `meridian pair apply`",
+            abbreviate(&names)
+        );
+        problem(ProblemKind::Description, here, detail)
+    })
+}
+
 fn problem(kind: ProblemKind, here: &ClusterName, detail: String) -> Problem {
     Problem {
         kind: kind.into(),
@@ -125,6 +157,7 @@ mod tests {
         let namespaces = described.map(|(name, protection)| DescribedNamespace {
             name: name.into(),
             protection: protection.into(),
+            ..Default::default()
         });
         let pair = PairRecord {
             namespaces: namespaces.into(),

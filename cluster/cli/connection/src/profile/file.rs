@@ -77,7 +77,10 @@ pub(super) fn load(flags: &ClientFlags, environment: &Environment) -> anyhow::Re
         Some(profile) => profile
             .into_layer(selected)
             .with_context(|| format!("invalid profile {selected} in {path}")),
-        None if name.is_none() => Ok(Layer::default()),
+        None if name.is_none() => Ok(Layer {
+            unselected: profiles.into_keys().collect(),
+            ..Layer::default()
+        }),
         None => bail!(
             "profile {selected} not found in {path}, which has [{}]; check --profile and \
              TEMPORAL_PROFILE",
@@ -148,6 +151,7 @@ impl ProfileTable {
         };
         Ok(Layer {
             profile_name: Some(name.to_owned()),
+            unselected: Vec::new(),
             address: non_empty(self.address),
             namespace: non_empty(self.namespace),
             api_key: non_empty(self.api_key),

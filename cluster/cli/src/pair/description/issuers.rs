@@ -60,6 +60,15 @@ impl Issuer {
         lines.join("\n")
     }
 
+    /// Returns the entries that a server tries for this one's tokens before the entry with its keys.
+    pub fn preceding<'a>(&self, all: &'a [Self]) -> impl Iterator<Item = &'a Self> {
+        let alike =
+            (all.iter()).filter(|it| it.issuer == self.issuer && it.audience == self.audience);
+        let alike = Vec::from_iter(alike);
+        let own = alike.iter().position(|it| it.keys == self.keys);
+        alike.into_iter().take(own.unwrap_or(0))
+    }
+
     /// Whether the tokens that match `rule` of `earlier` keep their role in the namespace.
     pub fn keeps(&self, earlier: &Self, rule: &Rule, namespace: &str) -> bool {
         let is_kept = |own: &Rule| {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use namespaces_keys::{Backup, Policy, Setting};
-use proto_failover::meridian::failover::v1::{GatewayStatus, PairRecord};
+use proto_failover::meridian::failover::v1::PairRecord;
 use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
 
 use super::{WITH_TEMPORAL, described};
@@ -313,19 +313,18 @@ fn an_edit_that_locks_tokens_or_gateways_out_is_refused() {
     check(&before).unwrap();
     assert_refused(check(&with("door", "kyes")), "may lose their write access");
     assert_refused(check(&with("doors", "keys")), "door would be revoked");
+    let mut two = before.clone();
+    two.issuers.extend(with("door", "other").issuers);
+    check(&two).unwrap();
+    two.issuers.reverse();
+    assert_refused(check(&two), "Move it down");
 
     let at = |gateway: &str| Description {
         gateway: Some(gateway.to_owned()),
         ..described(&[])
     };
-    let mut observed = armed();
-    access::check_kept(&at("a"), &at("b"), &observed).unwrap();
-    site(&mut observed, "west").gateways.push(GatewayStatus {
-        is_connected: true,
-        ..Default::default()
-    });
     assert_refused(
-        access::check_kept(&at("a"), &at("b"), &observed),
+        access::check_kept(&at("a"), &at("b"), &armed()),
         "no longer be valid for a",
     );
 }

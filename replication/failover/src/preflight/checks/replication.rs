@@ -150,7 +150,7 @@ fn is_verified(result: &Verification) -> bool {
 }
 
 fn stored_runs(evidence: &Evidence, stored: &StoredResults) -> Result<Finding, Finding> {
-    const REMEDY: &str = "`meridian verify` prints the causes and the next steps";
+    const REMEDY: &str = "Run `meridian verify` for the causes and the next steps";
     let mut results = stored.forward.iter().chain(&stored.reverse);
     if let Some(result) = results.find(|result| result.state() == State::Different) {
         let what = match result.differing_runs {

@@ -156,6 +156,17 @@ async fn the_headline_says_whether_workflows_run() {
 }
 
 #[tokio::test]
+async fn a_cluster_without_its_standby_and_the_witness_may_have_been_deposed() {
+    simulate();
+    let sites = protected().await;
+    sites.witness.kill().await;
+    sites.east.node.kill().await;
+    let headline = "DOWN OR CUT OFF  orders: writes in west wait for the standby east";
+    until_headline(&sites.west, headline).await;
+    stop([sites.west]).await;
+}
+
+#[tokio::test]
 async fn a_standby_reports_a_stopped_heartbeat() {
     simulate();
     let sites = armed("--observe").await;
