@@ -129,6 +129,8 @@ class SharedPair(RunningPair):
         self.copy("witness", "east", "west")
         wait_for("the gateway is missed", lambda: "without shutting down" in "".join(self.problems("gateway")))
         assert "had older files" in self.steps("rotate --clients-updated")["gateway"]
+        self.start("gateway")
+        wait_for("the gateway is back", lambda: "without shutting down" not in "".join(self.problems("gateway")))
 
     def lose_directory(self) -> None:
         for name in NAMES:

@@ -100,8 +100,9 @@ impl Issuer {
         }
     }
 
-    pub fn name(&self) -> &str {
-        &self.name
+    /// The name does not count, so that a rename during an outage of the source loses no key.
+    pub fn has_keys_of(&self, options: &IssuerOptions) -> bool {
+        self.issuer.as_ref() == Some(&options.issuer) && *self.keys.options() == options.keys
     }
 
     /// Whether a token with this unverified claim `iss` can be from it.

@@ -221,9 +221,7 @@ impl Authorization {
     /// An issuer keeps its keys while their sources are unchanged, because those may be down.
     async fn start_issuer(&self, options: IssuerOptions) -> Arc<Issuer> {
         let running = self.0.tokens.load_full();
-        let is_same =
-            |it: &&Arc<Issuer>| it.name() == options.name && *it.keys.options() == options.keys;
-        let keys = match running.issuers().iter().find(is_same) {
+        let keys = match running.issuers().iter().find(|it| it.has_keys_of(&options)) {
             Some(same) => same.keys.clone(),
             None => {
                 Keys::start(

@@ -144,13 +144,14 @@ async fn a_frontend_that_starts_without_its_issuer_has_the_last_keys_and_no_earl
     tokio::spawn(provide(listener, served.clone()));
     let options = accepting(vec![entry("west", KUBERNETES, &source, "shop")]);
     let mut west = start("west", |config| config.authorization = options.clone()).await;
-    for (keys, expected) in [
-        (None, [false, false]),
-        (Some(&old), [true, false]),
-        (None, [true, false]),
-        (Some(&new), [false, true]),
-        (None, [false, true]),
+    for (name, keys, expected) in [
+        ("west", None, [false, false]),
+        ("west", Some(&old), [true, false]),
+        ("west", None, [true, false]),
+        ("west", Some(&new), [false, true]),
+        ("renamed", None, [false, true]),
     ] {
+        let options = accepting(vec![entry(name, KUBERNETES, &source, "shop")]);
         *served.lock() = keys.map(Issuer::keys);
         west = west
             .restart(|config| config.authorization = options.clone())
