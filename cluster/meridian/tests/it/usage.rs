@@ -85,10 +85,11 @@ async fn a_nested_command_is_suggested_with_its_group() {
         ("switchover", "namespace switchover"),
         ("evacuate", "cluster evacuate"),
         ("failover", "meridian namespace failover"),
-        ("backup", "meridian namespace backup"),
+        ("backup enable", "meridian namespace backup"),
         ("version", "--version"),
     ] {
-        let (good, _, errors) = run(&[typed, "--to", "east"]).await;
+        let (good, _, errors) =
+            run(&Vec::from_iter(typed.split(' ').chain(["--to", "east"]))).await;
         assert!(!good && errors.contains(meant), "{errors}");
         assert!(!errors.contains("'failover'"), "{errors}");
     }
