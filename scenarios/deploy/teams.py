@@ -48,7 +48,7 @@ class SharedPair(RunningPair):
         }, status
         assert [it["namespace"] for it in status["backups"]] == ["billing"] and self.problems("description") == [], status
         assert json.loads(meridian(f"namespace describe -o json -n billing {self.client('billing-workers')}"))["retention_days"] == 30
-        load = "bench --rate 4 --warmup 1s --duration 2s --workflow-pollers 2 --activity-pollers 1"
+        load = "bench --rate 1 --warmup 1s --duration 10s --workflow-pollers 2 --activity-pollers 1"
         meridian(f"{load} -n billing {self.client('billing-workers')}")
         require_failure(f"namespace describe -n orders {self.client('billing-workers')}", 1, "PermissionDenied")
         assert "orders" in meridian(f"namespace list {self.client('web-ui')}")

@@ -190,7 +190,8 @@ class Round:
     async def _has_standby_sent_all(self) -> bool:
         """As in the rejoin runbook. A signal that arrives after its workflow has closed would reopen it."""
         status = await self.deployment.standby.try_cli("replication status --streams-only")
-        return status is not None and all(remote["caught_up_shards"] == remote["shards"] for remote in status["remotes"])
+        # Only a connected shard knows that the database which acknowledged its tasks has been replaced.
+        return status is not None and all(it["connected_shards"] == it["caught_up_shards"] == it["shards"] for it in status["remotes"])
 
     async def _measure_recovery(self, old_version: int) -> float:
         """Returns the time at which the first workflow completed under a higher failover version."""

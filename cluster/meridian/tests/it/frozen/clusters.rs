@@ -139,7 +139,11 @@ impl Clusters {
     /// Kills all processes, and checks that none logged an error.
     pub(super) async fn kill(&self) {
         let logs = self.logs().await;
-        assert!(!logs.contains("ERROR"), "{logs}");
+        // Until a step deletes east's namesake, each message about `clash` is a dead letter.
+        // A later step checks that none is left.
+        let is_expected = |line: &str| line.contains("reason=namespace clash with ID");
+        let mut errors = logs.lines().filter(|line| line.contains("ERROR"));
+        assert!(errors.all(is_expected), "{logs}");
     }
 
     /// Kills all processes and returns their logs.
