@@ -247,7 +247,7 @@ impl Hands<'_> {
             } => self.hurt_store(cluster, *fails, *slow, calls)?,
             Action::FillStore { cluster } => self.fill_store(cluster)?,
             Action::CutStore { cluster, service } => self.cut_store(cluster, service)?,
-            Action::MendStore { cluster } => self.mend_store(cluster)?,
+            Action::MendStore { cluster } => self.mend_store(cluster).await?,
             Action::LoseConnections {} => self.lose_connections(),
             Action::Settings { to } => {
                 let mut clusters = self.world.clusters.iter();

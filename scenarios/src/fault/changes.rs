@@ -95,7 +95,7 @@ impl Hands<'_> {
         Ok(())
     }
 
-    pub(super) fn mend_store(&mut self, cluster: &str) -> anyhow::Result<()> {
+    pub(super) async fn mend_store(&mut self, cluster: &str) -> anyhow::Result<()> {
         if let Some(disk) = self.world.cluster(cluster)?.disk() {
             disk.rows().set_full(false);
             disk.reconnect();
@@ -106,6 +106,8 @@ impl Hands<'_> {
         if cluster.is_struck {
             return Ok(());
         }
+        // A start that began during the outage can still fail, and no step of load may follow.
+        cluster.wait_started().await?;
         cluster.start()
     }
 
