@@ -13,6 +13,8 @@ CAUSE_LENGTH_MIN = 50
 LINES_MAX = 30
 # A status rests on observations of the last seconds.
 STALE_SECONDS = 6
+# It also sees what happens while the command runs.
+COMMAND_SECONDS = 2
 
 
 @dataclass
@@ -40,9 +42,9 @@ class Screen:
         return [f"the status at {self.site} is wrong: {fault}" for fault, holds in checks.items() if not holds]
 
     def _has_steady_writes(self, writes: list[Write]) -> bool:
-        start = self.time - STALE_SECONDS
-        times = sorted(write.acknowledged for write in writes if write.acknowledged is not None and start < write.acknowledged < self.time)
-        return all(later - earlier < 1.5 for earlier, later in pairwise([start, *times, self.time]))
+        start, end = self.time - STALE_SECONDS, self.time + COMMAND_SECONDS
+        times = sorted(write.acknowledged for write in writes if write.acknowledged is not None and start < write.acknowledged < end)
+        return all(later - earlier < 1.5 for earlier, later in pairwise([start, *times, end]))
 
 
 def _ends(line: str) -> set[str]:
