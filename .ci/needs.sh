@@ -240,14 +240,40 @@ need_image_tools() {
 }
 
 need_kubernetes() {
+  local program
   conda_install kubernetes-helm 3.19.0 helm
-  conda_install kubernetes-server 1.34.3 kube-apiserver
+  for program in kube-apiserver kube-controller-manager kube-scheduler; do conda_install kubernetes-server 1.34.3 "$program"; done
   need_etcd
+}
+
+# The programs of a node, in $CACHE/tools/node. Packages that have a service are only unpacked.
+need_kubernetes_node() {
+  local prefix="$CACHE/tools/node" package
+  conda_unpack kubernetes-node 1.34.3 kubelet
+  conda_unpack runc 1.4.1 runc
+  conda_install kubernetes-client 1.34.3 kubectl
+  # This package has no service, and brings the libraries of nft.
+  command -v dnsmasq >/dev/null || apt_install --no-install-recommends dnsmasq-base libedit2
+  if [ ! -d "$prefix" ]; then
+    rm -rf "$prefix.partial"
+    apt-get -o DPkg::Lock::Timeout=300 update -qq
+    (cd "$WORK" && apt-get -o APT::Sandbox::User=root download -qq containerd containernetworking-plugins nftables catatonit)
+    for package in "$WORK"/*.deb; do dpkg -x "$package" "$prefix.partial"; done
+    mv "$prefix.partial" "$prefix"
+  fi
+  # The links are relative, because the node mounts the tools at another path.
+  ln -sfr "$CACHE"/tools/{kubernetes-node-1.34.3/bin/{kubelet,kube-proxy},runc-1.4.1/bin/runc} "$prefix/usr/bin/"
 }
 
 need_etcd() {
   conda_install etcd 3.4.16 etcd
   conda_install etcd 3.4.16 etcdctl
+}
+
+# It is vetted here, because `go vet` would compile etcd in every run of the base.
+need_current_etcd() {
+  go -C scenarios/trial/etcd build -buildvcs=false -o "$CACHE/tools/current-etcd" .
+  go -C scenarios/trial/etcd vet .
 }
 
 # The package is only unpacked, because installing it starts a service.

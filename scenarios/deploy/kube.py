@@ -8,6 +8,7 @@ import subprocess
 import urllib.request
 from datetime import UTC, datetime
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from scenarios.deploy.sandbox import MERIDIAN, Sandbox, run, wait_for
@@ -45,6 +46,26 @@ class Kubernetes:
         ]
         for kind in ("Certificate", "PrometheusRule", "ServiceMonitor"):
             self.define(kind)
+
+    def write_kubeconfig(self) -> Path:
+        cluster = {"server": self.url, "certificate-authority": f"{self.box.folder}/api.crt"}
+        config = {
+            "clusters": [{"name": "test", "cluster": cluster}],
+            "users": [{"name": "admin", "user": {"token": self.token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}],
+            "current-context": "test",
+        }
+        path = self.box.write("kubeconfig", {"apiVersion": "v1", "kind": "Config", **config})
+        path.chmod(0o600)
+        return path
+
+    def start_controllers(self, controllers: str) -> None:
+        """Starts the scheduler, and these controllers, which are separated by commas."""
+        flags = [f"--kubeconfig={self.write_kubeconfig()}", "--leader-elect=false", "--secure-port=0"]
+        self.box.start("kube-scheduler", "kube-scheduler", *flags)
+        # The default folder for these plugins is in /usr, and would be created.
+        plugins = f"--flex-volume-plugin-dir={self.box.folder}/volume-plugins"
+        self.box.start("kube-controller-manager", "kube-controller-manager", *flags, plugins, f"--controllers={controllers}")
 
     def call(self, path: str, method: str = "GET", body: Any = None) -> Any:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"

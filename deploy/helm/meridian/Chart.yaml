@@ -1,6 +1,6 @@
 apiVersion: v2
 name: meridian
-description: One cluster of Meridian, a Temporal-compatible server with replication and failover
+description: A cluster, gateways or a witness of Meridian, a Temporal-compatible server with replication and failover
 version: 0.7.0
 appVersion: 0.7.0
 kubeVersion: ">=1.30.0-0"

@@ -1,4 +1,4 @@
-# One release is one cluster. No value selects the active cluster of a namespace.
+# One release is one cluster, or only gateways or a witness. No value selects the active cluster of a namespace.
 fullnameOverride: ""
 imagePullSecrets: []
 serviceAccount:
@@ -7,6 +7,9 @@ serviceAccount:
   extraAnnotations: {}
 
 server:
+  # With false, the release has only gateways or a witness. They still use `image`, `dualStack` and
+  # `securityContext`.
+  enabled: true
   image:
     # Required. Build it from deploy/image/Dockerfile.
     repository: ""
@@ -15,7 +18,8 @@ server:
     pullPolicy: IfNotPresent
   # Run all four services in each pod, with the settings of `frontend`.
   singleProcess: false
-  # Serve clients and peers on both IPv4 and IPv6. An IPv6-only cluster needs this only for the gateway.
+  # Serve clients and peers on both IPv4 and IPv6. An IPv6-only cluster needs this only for the gateway
+  # and the witness.
   dualStack: false
 
   # Each service can override the keys in this group.
@@ -28,6 +32,9 @@ server:
   podLabels: {}
   nodeSelector: {}
   tolerations: []
+  # Prefer different nodes and zones for the replicas of a service. Your own podAntiAffinity or
+  # topologySpreadConstraints replace this.
+  spreadReplicas: true
   affinity: {}
   topologySpreadConstraints: []
   priorityClassName: ""
@@ -69,6 +76,22 @@ server:
     dcRedirectionPolicy: {}
     authorization: {}
     metrics: {}
+  # The storage for backups of namespaces. It generates archival.history, so set only one of them.
+  backups:
+    # s3://BUCKET[/PATH], gs://BUCKET[/PATH] or file:///PATH. Both clusters need the same storage.
+    storage: ""
+    # Required for S3.
+    region: ""
+    # The URL of another S3 service than AWS's.
+    endpoint: ""
+    # A secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or for GCS with
+    # credentials.json. Without it, the pods use the cloud identity of their service account.
+    credentialsSecretName: ""
+    # Required for file://, and mounted at its path. For example, `nfs: { server: HOST, path: PATH }`,
+    # or `persistentVolumeClaim: { claimName: NAME }` with the access mode ReadWriteMany.
+    volume: {}
+    # A secret whose key `backup.keys` has the keys that encrypt the backups.
+    keySecretName: ""
   archival: {}
   namespaceDefaults: {}
   # Live settings. A change restarts no pod.
@@ -116,8 +139,10 @@ gateway:
   # Required. The frontends of all clusters, including this one, as HOST:PORT.
   clusters: []
   replicaCount: 2
+  # Also takes a nodePort, for `port`.
   service: { type: ClusterIP, port: 7240, httpPort: 7241, annotations: {} }
   # For clients: a `secretName` with tls.crt and tls.key. `requireClientAuth: true` uses its ca.crt.
+  # This and clusterTls also take an `issuerRef`, as in server.tls. The common name is then `gateway`.
   tls: {}
   # For the clusters: a `secretName` with ca.crt, tls.crt and tls.key. `revocationList: true` uses
   # its ca.crl. Set `clientCertificate: false` if it has only ca.crt.
@@ -132,8 +157,37 @@ gateway:
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
+  spreadReplicas: true
   affinity: {}
   topologySpreadConstraints: []
+  priorityClassName: ""
+  podDisruptionBudget: {}
+
+# `meridian witness`, for automatic failover. It needs a release of its own in a third location, with
+# `server.enabled: false`. See docs/guides/automatic-failover.md.
+witness:
+  enabled: false
+  # Required. The names of the clusters that may use it.
+  allow: []
+  # Required. The keys are those of server.tls. Its ca.crt verifies the clusters' `peer` certificates.
+  tls: {}
+  # Also takes a nodePort.
+  service: { type: ClusterIP, port: 7230, annotations: {} }
+  # Its volume, which an uninstall keeps. Kubernetes does not let an upgrade change these.
+  persistence:
+    size: 1Gi
+    # Defaults to the Kubernetes cluster's default class.
+    storageClass: ""
+    # Use this claim instead of creating one.
+    existingClaim: ""
+  resources:
+    requests: { cpu: 50m, memory: 64Mi }
+    limits: { memory: 256Mi }
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
   priorityClassName: ""
 
 # Temporal's Web UI. With tls.frontend, mount its certificates and set its TEMPORAL_TLS_* variables.

@@ -90,7 +90,7 @@ services:
   {{- end }}
 clusterMetadata: {{ toJson $server.config.clusterMetadata }}
 dcRedirectionPolicy: {{ toJson $server.config.dcRedirectionPolicy }}
-archival: {{ toJson $server.archival }}
+archival: {{ include "meridian.archival" . }}
 namespaceDefaults: {{ toJson $server.namespaceDefaults }}
 dynamicConfigClient: { filepath: /etc/meridian/settings/settings.yaml }
 {{- end }}

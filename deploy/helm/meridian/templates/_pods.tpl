@@ -67,3 +67,48 @@ securityContext:
 - {{ toJson . }}
 {{- end }}
 {{- end }}
+
+{{/* Empty if the release has only gateways or a witness. Values that an upgrade reuses have no such key. */}}
+{{- define "meridian.hasCluster" -}}
+{{ if dig "enabled" true .Values.server }}true{{ end }}
+{{- end }}
+
+{{/*
+Where a deployment's pods run. Takes its values and its labels.
+
+The default is a preference, so that a single node can still run every replica. It is no topology
+spread constraint, because the scheduler ignores those on nodes without a zone label.
+*/}}
+{{- define "meridian.placement" -}}
+{{- $values := first . -}}
+{{- $placement := pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" | deepCopy -}}
+{{- $affinity := $placement.affinity | default dict -}}
+{{- if and (dig "spreadReplicas" true $values) (not $values.topologySpreadConstraints) (not $affinity.podAntiAffinity) -}}
+{{- $terms := list -}}
+{{- range $key, $weight := dict "kubernetes.io/hostname" 100 "topology.kubernetes.io/zone" 50 -}}
+{{- /* The hash leaves out the pods that a rolling update is about to delete. */ -}}
+{{- $term := dict "topologyKey" $key "labelSelector" (dict "matchLabels" (last $ | fromYaml)) "matchLabelKeys" (list "pod-template-hash") -}}
+{{- $terms = append $terms (dict "weight" $weight "podAffinityTerm" $term) -}}
+{{- end -}}
+{{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $terms) -}}
+{{- $_ := set $placement "affinity" $affinity -}}
+{{- end -}}
+{{ toYaml $placement }}
+{{- end }}
+
+{{/* Takes the root context, a component and its podDisruptionBudget. */}}
+{{- define "meridian.disruptionBudget" -}}
+{{- $component := initial . -}}
+{{- /* Without this policy, a cluster whose database is down would block the drain of its nodes. */ -}}
+{{- $spec := merge (deepCopy (last . | default dict)) (dict "unhealthyPodEvictionPolicy" "AlwaysAllow") -}}
+{{- if not (or (hasKey $spec "minAvailable") (hasKey $spec "maxUnavailable")) -}}
+{{- $_ := set $spec "maxUnavailable" 1 -}}
+{{- end -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "meridian.metadata" $component | nindent 2 }}
+spec:
+  {{- toYaml $spec | nindent 2 }}
+  selector:
+    matchLabels: {{- include "meridian.labels" $component | nindent 6 }}
+{{- end }}

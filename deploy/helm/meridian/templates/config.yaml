@@ -1,10 +1,11 @@
+{{- if include "meridian.hasCluster" . }}
 # A secret, because the configuration may contain passwords.
 apiVersion: v1
 kind: Secret
 metadata: {{- include "meridian.metadata" (list . "config") | nindent 2 }}
 stringData:
   meridian.yaml: | {{- include "meridian.config" . | nindent 4 }}
-  {{- if .Values.server.console.enabled }}
+  {{- if (.Values.server.console).enabled }}
   {{- if not .Values.server.tls.peer }}
   {{- fail "server.console needs server.tls.peer, whose CA authenticates its users" }}
   {{- end }}
@@ -15,4 +16,5 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "meridian.metadata" (list . "settings") | nindent 2 }}
 data:
-  settings.yaml: | {{- toYaml .Values.server.dynamicConfig | nindent 4 }}
+  settings.yaml: | {{- include "meridian.settings" . | nindent 4 }}
+{{- end }}

@@ -2,12 +2,13 @@
 {{- $gateway := .Values.gateway | default dict }}
 {{- if $gateway.enabled }}
 {{- $labels := include "meridian.labels" (list . "gateway") }}
+{{- $name := print (include "meridian.name" .) "-gateway" }}
 {{- $secrets := dict }}
 {{- with $gateway.tls }}
-{{- $_ := set $secrets "clients" (required "set gateway.tls.secretName" .secretName) }}
+{{- $_ := set $secrets "clients" (.secretName | default (empty .issuerRef | ternary "" (print $name "-tls")) | required "set gateway.tls.secretName or gateway.tls.issuerRef") }}
 {{- end }}
 {{- with $gateway.clusterTls }}
-{{- $_ := set $secrets "clusters" (required "set gateway.clusterTls.secretName" .secretName) }}
+{{- $_ := set $secrets "clusters" (.secretName | default (empty .issuerRef | ternary "" (print $name "-cluster-tls")) | required "set gateway.clusterTls.secretName or gateway.clusterTls.issuerRef") }}
 {{- end }}
 {{- with $gateway.tokenSecretName }}
 {{- $_ := set $secrets "token" . }}
@@ -28,7 +29,7 @@ spec:
       annotations: {{ toJson $gateway.podAnnotations }}
     spec:
       {{- include "meridian.pod" . | nindent 6 }}
-      {{- pick $gateway "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" | toYaml | nindent 6 }}
+      {{- include "meridian.placement" (list $gateway $labels) | nindent 6 }}
       # 5 s to leave the load balancers, 25 s to drain, and a margin.
       terminationGracePeriodSeconds: 35
       containers:
@@ -94,16 +95,13 @@ metadata: {{- include "meridian.metadata" (list . "gateway") | nindent 2 }}
   annotations: {{ toJson $gateway.service.annotations }}
 spec:
   type: {{ $gateway.service.type }}
+  {{- if .Values.server.dualStack }}
+  ipFamilyPolicy: PreferDualStack
+  {{- end }}
   selector: {{- $labels | nindent 4 }}
   ports:
-    - { name: grpc, port: {{ $gateway.service.port }}, targetPort: grpc }
+    - { name: grpc, port: {{ $gateway.service.port }}, targetPort: grpc{{ with $gateway.service.nodePort }}, nodePort: {{ . }}{{ end }} }
     - { name: http, port: {{ $gateway.service.httpPort }}, targetPort: http }
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {{- include "meridian.metadata" (list . "gateway") | nindent 2 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {{- $labels | nindent 6 }}
+{{ include "meridian.disruptionBudget" (list . "gateway" $gateway.podDisruptionBudget) }}
 {{- end }}

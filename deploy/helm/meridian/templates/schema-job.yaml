@@ -15,7 +15,7 @@ containers:
 volumes: {{ append $server.additionalVolumes (dict "name" "config" "secret" (dict "secretName" (print (include "meridian.name" .root) "-" .secret))) | toJson }}
 {{- end }}
 
-{{- if .Values.schema.enabled }}
+{{- if and .Values.schema.enabled (include "meridian.hasCluster" .) }}
 {{- $account := include "meridian.serviceAccount" . }}
 {{- /* A hook runs before the release's other objects exist, so a job that may need one is no hook. */}}
 {{- $needsAccount := and .Values.serviceAccount.create (not (lookup "v1" "ServiceAccount" .Release.Namespace $account)) }}

@@ -1,7 +1,9 @@
+{{- if include "meridian.hasCluster" . }}
 {{- $server := .Values.server }}
+{{- $backups := include "meridian.backupAccess" . | fromJson }}
 {{- $all := list "frontend" "history" "matching" "worker" }}
 {{- $components := $server.singleProcess | ternary (list "frontend") $all }}
-{{- range $service := $server.console.enabled | ternary (append $components "console") $components }}
+{{- range $service := ($server.console).enabled | default false | ternary (append $components "console") $components }}
 {{- $isConsole := eq $service "console" }}
 {{- $values := deepCopy $server }}
 {{- range $key, $value := get $server $service }}
@@ -26,7 +28,7 @@ spec:
       annotations: {{- merge (dict "checksum/config" (include "meridian.config" $ | sha256sum)) $values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "meridian.pod" $ | nindent 6 }}
-      {{- pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" | toYaml | nindent 6 }}
+      {{- include "meridian.placement" (list $values $labels) | nindent 6 }}
       serviceAccountName: {{ include "meridian.serviceAccount" $ }}
       # 5 s to leave the load balancers, 20 s to drain, and a margin.
       terminationGracePeriodSeconds: 35
@@ -44,6 +46,9 @@ spec:
             - --services={{ $server.singleProcess | ternary (join "," $all) $service }}
             {{- end }}
           env: {{- include "meridian.env" $ | nindent 12 }}
+            {{- range $backups.env }}
+            - {{ toJson . }}
+            {{- end }}
           resources: {{ toJson $values.resources }}
           ports:
             - { name: metrics, containerPort: 9090 }
@@ -77,7 +82,7 @@ spec:
             - { name: {{ $group }}, mountPath: /etc/meridian/{{ $group }} }
             {{- end }}
             {{- end }}
-            {{- range $server.additionalVolumeMounts }}
+            {{- range concat $backups.mounts ($server.additionalVolumeMounts | default list) }}
             - {{ toJson . }}
             {{- end }}
       volumes:
@@ -88,15 +93,10 @@ spec:
         - { name: {{ $group }}, secret: { secretName: {{ include "meridian.tlsSecret" (list $ $group) }} } }
         {{- end }}
         {{- end }}
-        {{- range $server.additionalVolumes }}
+        {{- range concat $backups.volumes ($server.additionalVolumes | default list) }}
         - {{ toJson . }}
         {{- end }}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {{- include "meridian.metadata" (list $ $service) | nindent 2 }}
-spec:
-  {{- $values.podDisruptionBudget | default (dict "maxUnavailable" 1) | toYaml | nindent 2 }}
-  selector:
-    matchLabels: {{- $labels | nindent 6 }}
+{{ include "meridian.disruptionBudget" (list $ $service $values.podDisruptionBudget) }}
+{{- end }}
 {{- end }}

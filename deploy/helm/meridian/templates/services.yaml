@@ -1,3 +1,4 @@
+{{- if include "meridian.hasCluster" . }}
 {{- $frontend := .Values.server.frontend }}
 apiVersion: v1
 kind: Service
@@ -29,6 +30,7 @@ spec:
   selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
   ports:
     - { name: peer, port: {{ $frontend.peerService.port }}, targetPort: peer{{ with $frontend.peerService.nodePort }}, nodePort: {{ . }}{{ end }} }
+{{- end }}
 {{- end }}
 ---
 apiVersion: v1

@@ -1,0 +1,56 @@
+{{- /* Refuses combinations of values that cannot work. This file renders no object. */}}
+{{- $server := .Values.server }}
+{{- $witness := .Values.witness | default dict }}
+
+{{- if include "meridian.hasCluster" . }}
+{{- if $witness.enabled }}
+{{- fail "a witness that fails together with a cluster allows no takeover; install it in a third location, as a release with server.enabled: false" }}
+{{- end }}
+{{- else }}
+{{- if not (or $witness.enabled (.Values.gateway | default dict).enabled) }}
+{{- fail "with server.enabled: false, set witness.enabled or gateway.enabled" }}
+{{- end }}
+{{- $needCluster := dict
+  "pairing.peers" .Values.pairing.peers
+  "server.backups.storage" ($server.backups | default dict).storage
+  "server.config.persistence.datastores" $server.config.persistence.datastores
+  "server.console.enabled" ($server.console).enabled
+  "web.enabled" .Values.web.enabled }}
+{{- range $key, $value := $needCluster }}
+{{- if $value }}
+{{- fail (printf "%s needs a cluster, but server.enabled is false" $key) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- $backups := include "meridian.backups" . | fromJson }}
+{{- $schemes := dict "region" (list "s3") "endpoint" (list "s3") "volume" (list "file") "credentialsSecretName" (list "s3" "gs") "keySecretName" (list "file" "s3" "gs") }}
+{{- range $key, $allowed := $schemes }}
+{{- if and (get $backups $key) (not (has $backups.scheme $allowed)) }}
+{{- fail (printf "server.backups.%s needs a server.backups.storage that starts with %s://" $key (join ":// or " $allowed)) }}
+{{- end }}
+{{- end }}
+{{- if and (eq $backups.scheme "s3") (not $backups.region) }}
+{{- fail "set server.backups.region to the region of the bucket" }}
+{{- end }}
+{{- if and (eq $backups.scheme "file") (not $backups.volume) }}
+{{- fail (printf "%s needs server.backups.volume, a volume that all pods of both clusters share" $backups.storage) }}
+{{- end }}
+{{- range list "emptyDir" "ephemeral" "configMap" "secret" "projected" "downwardAPI" "image" }}
+{{- if hasKey ($backups.volume | default dict) . }}
+{{- fail (printf "server.backups.volume must be writable, shared and outlive the pods, which %s is not" .) }}
+{{- end }}
+{{- end }}
+{{- if and $backups.storage ($server.archival | default dict).history }}
+{{- fail "server.backups generates server.archival.history, so set only one of them" }}
+{{- end }}
+{{- if and $backups.keySecretName (hasKey ($server.dynamicConfig | default dict) "system.backupKeyFile") }}
+{{- fail "server.backups.keySecretName generates the setting system.backupKeyFile, so set only one of them" }}
+{{- end }}
+
+{{- /* Earlier charts installed such values, so an upgrade only warns, in NOTES.txt. */}}
+{{- if .Release.IsInstall }}
+{{- with include "meridian.unmountedArchive" . }}
+{{- fail . }}
+{{- end }}
+{{- end }}
