@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034 # the scripts that source this file read the arrays
 # Reads the stages from .ci/stages/ and their grouping from .ci/slices.
 
-SLICES_MAX=5
+SLICES_MAX=6
 
 # The names of the slices, in order.
 SLICES=()

@@ -8,7 +8,8 @@ ci=$(cd "$(dirname "$0")/.." && pwd)
 diff <(bash "$ci/run" list | awk '/^ / { print $1 }' | sort) <(basename --suffix=.sh "$ci"/stages/* | sort)
 
 # The GitHub workflow runs every slice, with the Rust release that Cargo.toml requires.
-diff <(sed -n 's/^ *- slice //p' "$ci/../.github/workflows/ci.yml") <(bash "$ci/run" list | awk '/^[a-z]/ { print $1 }' | grep -vxE 'base|release')
+# The exception is `kubernetes`: its node needs cgroup v1, and hosted runners have v2.
+diff <(sed -n 's/^ *- slice //p' "$ci/../.github/workflows/ci.yml") <(bash "$ci/run" list | awk '/^[a-z]/ { print $1 }' | grep -vxE 'base|release|kubernetes')
 rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$ci/../Cargo.toml")
 [ "$(grep -ho 'image: rust:[0-9]*\.[0-9]*' "$ci"/../.github/workflows/*.yml | sort -u)" = "image: rust:$rust" ]
 

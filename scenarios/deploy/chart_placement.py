@@ -39,7 +39,7 @@ def main() -> None:
     with sandbox() as box:
         kube = Kubernetes(box)
         kube.start_controllers("deployment-controller,replicaset-controller,serviceaccount-controller")
-        for pool in POOLS:
+        for pool, sizes in POOLS.items():
             add_nodes(kube, pool)
             values = [
                 f"--set=server.nodeSelector.pool={pool},gateway.nodeSelector.pool={pool}",
@@ -48,7 +48,7 @@ def main() -> None:
             run("helm", "install", "west", CHART, "-n", pool, "--create-namespace", *kube.helm_flags, IMAGE, example("west"), *values)
             nodes = wait_for(f"the pods in the pool {pool} are scheduled", partial(placement, kube, pool))
             assert nodes
-            if "small" in POOLS[pool]:
+            if "small" in sizes:
                 # That node is the only other one, or the only one in another zone.
                 assert all(nodes[component].count("small") == 1 for component in COMPONENTS), nodes
 

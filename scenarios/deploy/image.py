@@ -10,6 +10,7 @@ import sys
 from functools import partial
 from pathlib import Path
 
+from scenarios.deploy.buildah import build_image
 from scenarios.deploy.console import check_console
 from scenarios.deploy.sandbox import (
     DEPLOY,
@@ -34,18 +35,7 @@ class Image:
     """The unpacked image, with the mounts that a container runtime adds."""
 
     def __init__(self, box: Sandbox, context: str) -> None:
-        buildah = partial(run, "buildah", "--storage-driver=vfs", f"--root={box.folder}/images", f"--runroot={box.folder}/run")
-        buildah(
-            "bud",
-            "--isolation=chroot",
-            "--pull-never",
-            "--build-arg=ROOTFS=prebuilt",
-            "-t",
-            "meridian",
-            "-f",
-            DEPLOY / "image/Dockerfile",
-            context,
-        )
+        buildah = build_image(box, context)
         self.config = json.loads(buildah("inspect", "--type=image", "meridian"))["OCIv1"]["config"]
         assert self.config["User"] == "1000:1000"
         self.root = Path(buildah("mount", buildah("from", "--pull-never", "meridian").strip()).strip())

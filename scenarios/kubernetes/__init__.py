@@ -1,0 +1,1 @@
+"""The Helm chart in real pods, on a Kubernetes node that is isolated from the machine."""
