@@ -24,7 +24,7 @@ use crate::{
 const REISSUE: &str = "reissue the certificate";
 
 /// The files' bytes as they were read, to tell whether they have changed.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Content {
     pub(crate) trust: Vec<Vec<u8>>,
     pub(crate) revoked: Vec<Vec<u8>>,

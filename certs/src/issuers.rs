@@ -44,6 +44,7 @@ impl Issuers {
         let alone = Trust {
             authorities: vec![ca.clone()],
             revoked: self.0.revoked.clone(),
+            remembered: self.0.remembered.clone(),
         };
         alone
             .client_verifier(Arc::new(roots))

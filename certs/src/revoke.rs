@@ -1,7 +1,6 @@
 //! A list of certificates that count no more, `ca.crl`, made by the authority in a folder (`issue`).
 
 use std::{
-    collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
@@ -12,10 +11,7 @@ use rcgen::{
 };
 use rustls_pki_types::CertificateRevocationListDer;
 use x509_parser::{
-    certificate::X509Certificate,
-    oid_registry::{OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT},
-    prelude::FromDer,
-    revocation_list::CertificateRevocationList,
+    certificate::X509Certificate, prelude::FromDer, revocation_list::CertificateRevocationList,
 };
 
 use crate::{
@@ -95,39 +91,6 @@ fn extend_list(dir: &Path, added: Vec<Vec<u8>>) -> Result<PathBuf, CertError> {
     let pem = params.signed_by(&issuer).and_then(|signed| signed.pem());
     write_whole(&list, pem.map_err(refused)?.as_bytes(), PUBLIC)?;
     Ok(list)
-}
-
-/// Whether `new` is an earlier list of the same CA than `old`, and lacks one of its revocations.
-pub(crate) fn undoes(
-    new: &CertificateRevocationListDer<'_>,
-    old: &CertificateRevocationListDer<'_>,
-) -> bool {
-    let (Ok((_, new)), Ok((_, old))) = (
-        CertificateRevocationList::from_der(new),
-        CertificateRevocationList::from_der(old),
-    ) else {
-        return false;
-    };
-    // Two CAs can have one name. A CA that splits its revocations has several lists.
-    let scope = |list: &CertificateRevocationList<'_>| {
-        let extensions = list.extensions().iter();
-        let scoping = extensions.filter(|it| {
-            it.oid == OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER
-                || it.oid == OID_X509_EXT_ISSUER_DISTRIBUTION_POINT
-        });
-        (
-            list.issuer().as_raw().to_vec(),
-            Vec::from_iter(scoping.map(|it| it.value.to_vec())),
-        )
-    };
-    // Two copies of a CA's folder can reach one number with different revocations.
-    let is_later = match new.crl_number().zip(old.crl_number()) {
-        Some((new, old)) => old < new,
-        None => old.last_update() < new.last_update(),
-    };
-    let kept = BTreeSet::from_iter(new.iter_revoked_certificates().map(|it| it.raw_serial()));
-    let mut revoked = old.iter_revoked_certificates();
-    scope(&new) == scope(&old) && !is_later && revoked.any(|it| !kept.contains(it.raw_serial()))
 }
 
 fn serials(

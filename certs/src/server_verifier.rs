@@ -36,7 +36,7 @@ impl ServerVerifier {
             roots: Some(roots),
             trust: Trust {
                 authorities,
-                revoked: Vec::new(),
+                ..Trust::default()
             },
             checks_name: true,
         }

@@ -8,13 +8,13 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use rustls_pki_types::CertificateRevocationListDer;
 use tokio::sync::Mutex;
 
 use crate::{
-    CertError, ClientTls, Expiry, Issuers, Pem, ServerTls, Source, digest,
+    CertError, ClientTls, Expiry, Issuers, Pem, RevocationList, ServerTls, Source, digest,
     expiry::unix_seconds,
     identity::{Content, Material, parse_revoked},
-    revoke::undoes,
 };
 
 /// One source, and what it was last good for. Clones are the same store.
@@ -36,6 +36,7 @@ struct StoreInner {
     client: ClientTls,
     expiries: ArcSwap<Vec<Expiry>>,
     digests: ArcSwap<Vec<(PathBuf, String)>>,
+    revocation_lists: ArcSwap<Vec<RevocationList>>,
     /// Held through a reload, so that two of them publish in the order in which they read.
     seen: Mutex<Seen>,
 }
@@ -46,6 +47,8 @@ struct Seen {
     /// When the published content must be checked again, because a CA expires or becomes valid.
     changes_at: Option<i64>,
     warnings: Vec<String>,
+    /// The revocation lists from before this process started.
+    remembered: Vec<RevocationList>,
     /// Refused content is reported once, not at every look.
     complaint: Option<String>,
 }
@@ -62,6 +65,7 @@ impl Store {
             client: ClientTls::default(),
             expiries: ArcSwap::default(),
             digests: ArcSwap::default(),
+            revocation_lists: ArcSwap::default(),
             seen: Mutex::default(),
         }))
     }
@@ -98,6 +102,25 @@ impl Store {
         self.0.digests.load().to_vec()
     }
 
+    /// Returns the revocation lists of the files in use.
+    pub fn revocation_lists(&self) -> Arc<Vec<RevocationList>> {
+        self.0.revocation_lists.load_full()
+    }
+
+    /// Takes the revocation lists that were in use before this process started. Each of them
+    /// applies, beside the files, for as long as a file would undo it.
+    ///
+    /// A running store refuses an older file. At a start that would leave no certificate to serve.
+    pub async fn remember(&self, lists: Vec<RevocationList>) -> Result<(), CertError> {
+        let mut seen = self.0.seen.lock().await;
+        seen.remembered = lists;
+        let is_undone = !undone(&seen.remembered, &self.revocation_lists()).is_empty();
+        match seen.published.clone() {
+            Some(content) if is_undone => self.publish(&mut seen, content, SystemTime::now()),
+            _ => Ok(()),
+        }
+    }
+
     /// The ends of those that have ended or will within this time.
     pub fn ending(&self, within: Duration) -> Vec<Expiry> {
         let now = SystemTime::now();
@@ -129,9 +152,22 @@ impl Store {
             seen.complaint = None;
             return Ok(Reload::Unchanged);
         }
-        let material = Material::check(&self.0.source, &content, now)?;
+        self.publish(&mut seen, content, now)?;
+        Ok(Reload::Published)
+    }
+
+    fn publish(&self, seen: &mut Seen, content: Content, now: SystemTime) -> Result<(), CertError> {
+        let mut material = Material::check(&self.0.source, &content, now)?;
         if let Some(published) = &seen.published {
             keep_revocations(&self.0.source, published, &content)?;
+        }
+        let lists = parse_lists(&material.trust.revoked);
+        material.trust.remembered = undone(&seen.remembered, &lists);
+        if !material.trust.remembered.is_empty() {
+            let files = self.0.source.revoked.iter().map(Pem::place);
+            tracing::warn!(files = ?Vec::from_iter(files),
+                "a revocation list is older than one that was in use before; both apply until you \
+                 install the CA's latest list");
         }
         // Both sides are made before either is published.
         let server = material.server(&self.0.source)?;
@@ -158,13 +194,12 @@ impl Store {
         self.0
             .digests
             .store(Arc::new(digests(&self.0.source, &content)));
-        *seen = Seen {
-            published: Some(content),
-            changes_at: material.changes_at,
-            warnings: material.warnings,
-            complaint: None,
-        };
-        Ok(Reload::Published)
+        self.0.revocation_lists.store(Arc::new(lists));
+        seen.published = Some(content);
+        seen.changes_at = material.changes_at;
+        seen.warnings = material.warnings;
+        seen.complaint = None;
+        Ok(())
     }
 
     /// Looks at the files for ever. To be spawned as a background task; dropping it only stops looking.
@@ -198,14 +233,12 @@ impl Store {
 /// Refuses an older revocation list, such as one from a backup. It would admit revoked certificates.
 fn keep_revocations(source: &Source, old: &Content, new: &Content) -> Result<(), CertError> {
     for ((file, old), new) in source.revoked.iter().zip(&old.revoked).zip(&new.revoked) {
-        let (old, new) = (
-            parse_revoked(file.place(), old)?,
-            parse_revoked(file.place(), new)?,
-        );
+        let old = parse_lists(&parse_revoked(file.place(), old)?);
+        let new = parse_lists(&parse_revoked(file.place(), new)?);
         // A file can have an earlier list of a CA beside its current one.
         let mut added = new.iter().filter(|list| !old.contains(list));
         let dropped = Vec::from_iter(old.iter().filter(|list| !new.contains(list)));
-        if added.any(|new| dropped.iter().any(|old| undoes(new, old))) {
+        if added.any(|new| dropped.iter().any(|old| new.undoes(old))) {
             return Err(CertError::new(
                 file.place(),
                 "is older than the revocation list in use",
@@ -214,6 +247,17 @@ fn keep_revocations(source: &Source, old: &Content, new: &Content) -> Result<(),
         }
     }
     Ok(())
+}
+
+fn parse_lists(lists: &[CertificateRevocationListDer<'_>]) -> Vec<RevocationList> {
+    let parsed = lists.iter().filter_map(|der| RevocationList::from_der(der));
+    parsed.collect()
+}
+
+/// Returns the remembered lists that one of the current lists would undo.
+fn undone(remembered: &[RevocationList], current: &[RevocationList]) -> Vec<RevocationList> {
+    let is_undone = |old: &&RevocationList| current.iter().any(|new| new.undoes(old));
+    remembered.iter().filter(is_undone).cloned().collect()
 }
 
 fn digests(source: &Source, content: &Content) -> Vec<(PathBuf, String)> {

@@ -32,13 +32,16 @@ use x509_parser::{
     x509::{SubjectPublicKeyInfo, X509Version},
 };
 
-use crate::provider;
+use crate::{RevocationList, provider};
 
 /// The configured CAs and revocation lists.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trust {
     pub(crate) authorities: Vec<CertificateDer<'static>>,
     pub(crate) revoked: Vec<CertificateRevocationListDer<'static>>,
+    /// Lists that were loaded before, and that one in `revoked` would undo. They are checked here,
+    /// because webpki applies only one list of each CA.
+    pub(crate) remembered: Vec<RevocationList>,
 }
 
 /// A webpki verifier, and the trust that it was built from.
@@ -119,6 +122,23 @@ impl Trust {
         })
     }
 
+    fn check_remembered(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Result<(), CertificateError> {
+        for list in &self.remembered {
+            let chain = std::iter::once(certificate).chain(intermediates);
+            if chain
+                .filter_map(|der| parse(der))
+                .any(|it| list.revokes(&it))
+            {
+                return Err(CertificateError::Revoked);
+            }
+        }
+        Ok(())
+    }
+
     /// Checks the validity period, the extended key usage and the revocation lists.
     pub(crate) fn check(
         &self,
@@ -163,6 +183,7 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        self.trust.check_remembered(certificate, intermediates)?;
         let rejection = match self
             .webpki
             .verify_client_cert(certificate, intermediates, now)
@@ -215,6 +236,7 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        self.trust.check_remembered(certificate, intermediates)?;
         let verified = self
             .webpki
             .verify_server_cert(certificate, intermediates, name, ocsp, now);

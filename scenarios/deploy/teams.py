@@ -123,6 +123,20 @@ class SharedPair(RunningPair):
         meridian(f"pair apply --dir {self.pair}")
         require_failure(f"pair apply --dir {old} --timeout 1s", 5, "Copy no file from here")
 
+    def restart_with_old_list(self) -> None:
+        old = self.pair.with_name("old")
+        stop(self.running["east"])
+        shutil.copy(old / "east/clients.crl", self.hosts["east"].home / "east")
+        self.start("east")
+        current, revoked = (
+            self.client("billing-workers", source).replace("gateway.example.com:7240", "east.example.com:7233") for source in (self.pair, old)
+        )
+        wait_for("east serves", lambda: meridian(f"namespace describe -n billing {current}"))
+        require_failure(f"namespace describe -n billing {revoked}", 1, "evoked")
+        assert "older than one that was in use before" in self.log("east")
+        self.copy(*NAMES)
+        wait_for("the pair is armed", lambda: meridian(f"pair apply --dir {self.pair}"))
+
     def rotate_without_gateway(self) -> None:
         self.running["gateway"].kill()
         self.steps("rotate --ca")
@@ -156,6 +170,7 @@ def main() -> None:
         pair.use_old_copy()
         pair.use_copy_of_revoked_operator()
         assert all(server.poll() is None for server in servers)
+        pair.restart_with_old_list()
         pair.rotate_without_gateway()
         pair.lose_directory()
 

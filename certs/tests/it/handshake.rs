@@ -376,6 +376,38 @@ async fn an_older_revocation_list_is_refused() {
 }
 
 #[tokio::test]
+async fn a_remembered_revocation_applies_beside_an_older_list() {
+    let dir = tempfile::tempdir().unwrap();
+    let east = store(dir.path(), "east").await;
+    let north = store(dir.path(), "north").await;
+    let west = issue::issue(dir.path(), &Leaf::new("west")).unwrap();
+    let list = certs::revoke::ensure_list(dir.path()).unwrap();
+    let empty = std::fs::read(&list).unwrap();
+    let source = Source {
+        revoked: vec![revoke(dir.path(), "east").unwrap().into()],
+        ..west.mutual()
+    };
+    let before = Store::open(source.clone()).await.unwrap();
+
+    std::fs::write(&list, empty).unwrap();
+    let west = Store::open(source).await.unwrap();
+    meet(&west.server(), &east.client()).await.unwrap();
+    let remembered = before.revocation_lists().to_vec();
+    west.remember(remembered).await.unwrap();
+    meet(&west.server(), &east.client()).await.unwrap_err();
+    meet(&east.server(), &west.client()).await.unwrap_err();
+    meet(&west.server(), &north.client()).await.unwrap();
+
+    // The older copy of the CA's folder can still revoke.
+    revoke(dir.path(), "north").unwrap();
+    assert_eq!(west.reload_now().await.unwrap(), Reload::Published);
+    for revoked in [east, north] {
+        let refusal = meet(&west.server(), &revoked.client()).await.unwrap_err();
+        assert!(refusal.contains("Revoked"), "{refusal}");
+    }
+}
+
+#[tokio::test]
 async fn a_revocation_list_without_effect_is_reported() {
     let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let west = issue::issue(own.path(), &Leaf::new("west")).unwrap();

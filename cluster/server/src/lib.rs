@@ -16,6 +16,7 @@ mod metrics_endpoint;
 mod node;
 mod otlp;
 mod output;
+mod revocations;
 mod schema_guard;
 mod start_dev;
 mod statsd;

@@ -82,6 +82,10 @@ impl InUse {
         all
     }
 
+    pub(crate) fn stores(&self) -> Vec<Store> {
+        self.stores.lock().clone()
+    }
+
     /// Returns the files in use. One that serves several ports appears several times.
     pub(crate) fn files(&self) -> Vec<FileDigest> {
         let stores = self.stores.lock();

@@ -14,7 +14,7 @@ use futures::future::LocalBoxFuture;
 use replication_witness::Clients;
 use schema_sql::Options;
 
-use crate::commands::StopSignal;
+use crate::{commands::StopSignal, revocations};
 
 const STOP_WITHIN: Duration = Duration::from_secs(2);
 
@@ -107,18 +107,21 @@ pub(crate) async fn start(
     clients: Clients,
 ) -> anyhow::Result<Tasks> {
     let tasks = Tasks::new("witness");
-    let mut server_tls = None;
-    if let Some(source) = tls {
-        let store = certs::Store::open(source).await?;
-        server_tls = Some(store.server());
-        tasks.spawn(TaskKind::Background, "certificates", async move {
-            store.watch(certs::Store::LOOK_EVERY).await;
-        });
-    }
+    let certificates = match tls {
+        Some(source) => Some(certs::Store::open(source).await?),
+        None => None,
+    };
+    let server_tls = certificates.as_ref().map(certs::Store::server);
     let listener = Listener::bind(&env.network, at, server_tls, ServeOptions::public()).await;
     let listener = listener.with_context(|| format!("the witness cannot listen on {at}"))?;
     let opened = schema_sql::open_with_counters(database).await;
     let (store, _) = opened.context("cannot open the witness's database")?;
+    if let Some(certificates) = certificates {
+        revocations::remember(vec![certificates.clone()], store.record.clone(), &tasks).await?;
+        tasks.spawn(TaskKind::Background, "certificates", async move {
+            certificates.watch(certs::Store::LOOK_EVERY).await;
+        });
+    }
     listener.serve(
         &tasks,
         "witness",

@@ -31,6 +31,7 @@ use crate::{
     node::{
         NodeStore, format_level, ground::Ground, memory::MemoryBudget, observing, serve::Listeners,
     },
+    revocations,
     tls::Certificates,
 };
 
@@ -108,6 +109,7 @@ impl NodeContext {
             .context("cannot load the cluster metadata")?;
         clusters.check_format_level(supported)?;
         certificates.check_remotes(&clusters)?;
+        revocations::remember(certificates.in_use.stores(), store.record.clone(), tasks).await?;
         if let Some(mut opened) = configured {
             // The stored shard count overrides the configured one.
             let shards = clusters.current().shard_count;
