@@ -87,6 +87,8 @@ struct Backend {
     lookups: Lookups,
     /// The key of the row in `lane_commit` that this process's health check writes.
     health_lane: String,
+    /// Held during a health check. An overlapping one would take the first for a stuck commit.
+    health_turn: tokio::sync::Mutex<()>,
     /// Set once the server has refused to report its timeline.
     hides_timeline: AtomicBool,
     stats: Arc<Stats>,
@@ -127,6 +129,7 @@ pub(crate) async fn open(
         lookups: Lookups::new(pool(Purpose::Lookups, sizes.lookups, &db)),
         db: db.clone(),
         health_lane: format!("health-{:016x}", RandomState::new().hash_one(())),
+        health_turn: tokio::sync::Mutex::default(),
         hides_timeline: AtomicBool::new(false),
         stats: all.stats.clone(),
     });
@@ -275,6 +278,7 @@ impl Backend {
              SELECT $1, 0, 0 WHERE pg_try_advisory_xact_lock(hashtextextended($1, 0))
              ON CONFLICT (lane, slot) DO UPDATE SET written_at = now()",
         );
+        let _turn = self.health_turn.lock().await;
         let conn = self.db.take().await?;
         let written = conn.write(write.bind(&self.health_lane)).await;
         // The lock keeps checks from queueing behind a slow one until they use all connections.

@@ -93,7 +93,10 @@ async fn a_demoted_primary_is_left(old: &Server, new: &Server) {
     let fence = acquire(&store).await;
     let commit = |seq, id| store.execution.commit(creation(fence, seq, id));
     commit(1, "before").await.expect("commit");
-    store.cluster.cluster_check_health().await.expect("healthy");
+    // A server's readiness check and its watch of the database can overlap.
+    let overlapping = (0..40).map(|_| store.cluster.cluster_check_health());
+    let checked = futures::future::try_join_all(overlapping).await;
+    checked.expect("healthy");
 
     set_read_only(old, "on").await;
     let unhealthy = store.cluster.cluster_check_health().await;
