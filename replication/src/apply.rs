@@ -25,6 +25,7 @@ mod admission;
 mod again;
 mod backfill;
 mod base;
+mod buffer_gap;
 mod check;
 mod context;
 pub(crate) mod deletion;
@@ -257,6 +258,12 @@ impl Applier {
                     });
                 }
                 Round::More => {}
+                Round::BufferGap => {
+                    let pulled = Box::pin(self.fill_buffer_gap(at, &mut work, progress));
+                    if pulled.await? == Pulled::Gone {
+                        return Ok(Outcome::Skipped);
+                    }
+                }
                 Round::Gap(missing) => {
                     let base = work.non_history.base.as_ref();
                     if base::share(at, key, base, &work.items).await? {
@@ -388,6 +395,11 @@ impl Applier {
             Box::pin(self.reapply_event(at, &key, &lost.events)).await?;
         }
         progress.events += absorbed.events;
+        if absorbed.has_buffer_gap {
+            // The next round needs a batch to store the buffered events with.
+            work.batches.drain(..absorbed.batches - 1);
+            return Ok(Round::BufferGap);
+        }
         work.batches.drain(..absorbed.batches);
         Ok(if work.batches.is_empty() {
             Round::Done
@@ -432,6 +444,9 @@ impl Applier {
             match self.round(at, &mut work, progress).await? {
                 Round::Done => return Ok(()),
                 Round::More => {}
+                Round::BufferGap => {
+                    return Err(Status::data_loss("the fetched state omits buffered events"));
+                }
                 Round::Gap(missing) => {
                     let wire = gap_to_wire(&work.key, &missing);
                     let text = "events are missing before the fetched events";
@@ -450,6 +465,8 @@ enum Round {
     Done,
     More,
     Gap(Missing),
+    /// The batches are stored, but not the buffered events after them.
+    BufferGap,
 }
 
 fn unsupported(task_type: i32) -> Status {

@@ -21,6 +21,7 @@
 
 pub mod apply;
 mod audit;
+pub mod confirmed_list;
 mod copy;
 pub mod edge;
 pub mod keyed_queue;

@@ -47,6 +47,8 @@ pub use settings::{
 use dead_letters::DeadLetterRetry;
 use reconnects::Reconnects;
 use transport::Transport;
+
+use crate::confirmed_list::ConfirmedLists;
 use unstored::Unstored;
 
 /// How often wanted and actual streams are compared, without a reason to.
@@ -71,6 +73,7 @@ struct PullersInner {
     meters: Received,
     reconnects: Reconnects,
     transport: Arc<Transport>,
+    confirmed_lists: ConfirmedLists,
     streams: Mutex<HashMap<Wanted, Running>>,
 }
 
@@ -129,6 +132,7 @@ impl Pullers {
         deps.tasks.count_restarts(&deps.metrics);
         let meters = Received::new(&deps.metrics);
         let pullers = Self(Arc::new(PullersInner {
+            confirmed_lists: ConfirmedLists::new(deps.registry.clone()),
             deps,
             reconnects: Reconnects::new(meters.reconnects.clone()),
             meters,
@@ -260,6 +264,7 @@ impl Pullers {
             key: wanted.key,
             deps: self.0.deps.clone(),
             transport: self.0.transport.clone(),
+            confirmed_lists: self.0.confirmed_lists.clone(),
             status: status.clone(),
             meters: self.0.meters.clone(),
             failures: Mutex::default(),

@@ -93,6 +93,7 @@ pub struct ReplicationHost {
     deps: HostDeps,
     applier: Applier,
     senders: Senders,
+    confirmed_lists: crate::confirmed_list::ConfirmedLists,
     aside: UnsentRows,
     stores: stores::Stores,
     sent_again: pace::Pace,

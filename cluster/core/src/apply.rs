@@ -42,12 +42,12 @@ impl MutableState {
             });
         };
         self.execution_info.0.sticky = None;
+        let mut applied = Applied::default();
         // The batch that follows buffered events contains them.
-        self.execution_info.0.remote_buffer = Vec::new();
+        self.clear_remote_buffer(&mut applied.delta);
         self.drop_speculative();
         // No task may be left to carry these updates. Their callers send them again.
         self.updates_in_flight = Default::default();
-        let mut applied = Applied::default();
         let mut scope = Scope {
             limits,
             batch_first: EventId::new(first.event_id),

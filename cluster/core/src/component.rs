@@ -48,6 +48,7 @@ const ALL: &[Component] = &[
     signal::COMPONENT,
     update::COMPONENT,
     buffer::COMPONENT,
+    buffer::REMOTE,
     cancel::COMPONENT,
     pause::COMPONENT,
     properties::COMPONENT,

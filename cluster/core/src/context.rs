@@ -177,6 +177,8 @@ pub struct Limits {
     /// Whether buffered events and requests to delete a run are sent to other clusters, and kept
     /// when they arrive. False below format level 5, whose hosts cannot decode the tasks.
     pub replicates_unwritten_requests: bool,
+    /// How buffered events are stored.
+    pub buffer_layout: crate::component::buffer::BufferLayout,
 }
 
 /// A namespace in which a run of another one may start children, signal and cancel.
@@ -286,6 +288,7 @@ impl Default for Limits {
             stores_pause_request_ids: true,
             bounds_activity_payloads: true,
             replicates_unwritten_requests: false,
+            buffer_layout: crate::component::buffer::BufferLayout::RowPerEvent,
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     component::buffer,
     event::{Attributes, BUFFERED, new_event},
     item::ItemKey,
-    task::{Task, TaskKind},
+    task::{BufferSpan, Task, TaskKind},
     transition::{Applied, Durability, EventBatch, NewRun, Refusal, Reply, Transition},
     transition_history::{Changes, TrackedState},
 };
@@ -28,6 +28,8 @@ pub struct Decision<'a> {
     pub(crate) new_run: Option<Box<NewRun>>,
     version: FailoverVersion,
     before: TrackedState,
+    /// The length of the buffer when the decision began.
+    buffered_before: usize,
     batches: Vec<EventBatch>,
     /// The digest of the branch after each batch. Empty in a local namespace.
     digests: Vec<Option<BranchDigest>>,
@@ -50,6 +52,7 @@ impl<'a> Decision<'a> {
         let speculative = ms.has_speculative_workflow_task();
         Self {
             before: ms.tracked_state(),
+            buffered_before: ms.buffered.len(),
             ms,
             ctx,
             reply: Reply::Nothing,
@@ -154,8 +157,8 @@ impl<'a> Decision<'a> {
         self.ms
             .effect(&event, &mut scope)
             .map_err(Refusal::Corrupt)?;
-        self.ms.buffered.push(event);
-        self.touch(buffer::item_key());
+        let row = self.ms.buffered.push(event, self.ctx.limits.buffer_layout);
+        self.touch(buffer::item_key(row));
         Ok(())
     }
 
@@ -296,9 +299,13 @@ impl<'a> Decision<'a> {
         }
         if self.ctx.limits.replicates_unwritten_requests
             && !self.ms.buffered.is_empty()
-            && self.applied.delta.items.contains(&buffer::item_key())
+            && buffer::has_changed(&self.applied.delta)
         {
-            tasks.extend(self.ms.sync_unwritten_requests());
+            // New history clears the copy of the buffer in other clusters.
+            let only_adds = self.batches.is_empty();
+            let added = BufferSpan::of(self.buffered_before..self.ms.buffered.len());
+            let added = if only_adds { added } else { None };
+            tasks.extend(self.ms.sync_unwritten_requests(added));
         }
         Transition {
             events: self.batches,

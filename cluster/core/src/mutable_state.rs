@@ -157,7 +157,7 @@ pub struct ExecutionInfo {
     pub repair_time: Timestamp,
     /// The events that another cluster has buffered after the last event. They have no effect here
     /// until this cluster takes the run over.
-    pub remote_buffer: Vec<proto_messages::temporal::api::history::v1::HistoryEvent>,
+    pub remote_buffer: component::buffer::Buffer,
     /// The failover version under which a client asked to delete the run; zero for none.
     pub deletion_version: FailoverVersion,
     /// When a client asked this cluster to delete the run, by the wall clock. It is not replicated.

@@ -6,7 +6,9 @@ use proto_ids::{FailoverVersion, RunId, Timestamp};
 
 use crate::{
     BufferedEvents, MutableState, RemoteReceipts,
-    component::{callback::SettledCallbacks, nexus::OperationAttempts, start::BaseRun},
+    component::{
+        buffer::BufferLayout, callback::SettledCallbacks, nexus::OperationAttempts, start::BaseRun,
+    },
     transition::Delta,
 };
 
@@ -31,6 +33,8 @@ pub struct NonHistoryState {
     pub repair_time: Timestamp,
     /// Events that wait for the workflow task in flight to end.
     pub buffered: Option<BufferedEvents>,
+    /// How this cluster stores `buffered`. The receiver sets it.
+    pub buffer_layout: BufferLayout,
     /// The failover version under which a client asked to delete the run. The higher version wins.
     pub deletion_version: FailoverVersion,
     /// The failover version under which an active cluster kept the deleted run. The higher version wins.
@@ -86,7 +90,7 @@ impl MutableState {
             changed = true;
         }
         if let Some(buffered) = non_history.buffered {
-            changed |= self.take_buffered_events(buffered);
+            changed |= self.take_buffered_events(buffered, non_history.buffer_layout, &mut delta);
         }
         // After the buffered events, which may be their effect.
         changed |= self.take_receipts(non_history.receipts);
@@ -96,7 +100,7 @@ impl MutableState {
             .reapplied
             .extend(non_history.reapplied);
         changed |= self.execution_info.reapplied.len() != before;
-        delta.items = self.take_settled(non_history.callbacks);
+        delta.items.extend(self.take_settled(non_history.callbacks));
         delta
             .items
             .extend(self.take_attempts(non_history.operations));

@@ -5,6 +5,25 @@ use proto_ids::{EventId, FailoverVersion, RunId, Timestamp};
 
 use crate::BranchDigest;
 
+/// Consecutive events in a run's buffer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct BufferSpan {
+    /// The number of events before them.
+    pub first: u32,
+    /// Their number.
+    pub count: std::num::NonZeroU32,
+}
+
+impl BufferSpan {
+    /// Returns `None` for an empty range.
+    pub(crate) fn of(range: std::ops::Range<usize>) -> Option<Self> {
+        Some(Self {
+            first: range.start.try_into().ok()?,
+            count: u32::try_from(range.len()).ok()?.try_into().ok()?,
+        })
+    }
+}
+
 /// One task of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
@@ -217,6 +236,8 @@ pub enum TaskKind {
     SyncUnwrittenRequests {
         /// The run's last event. Later events have tasks of their own, which replace this one.
         last_event_id: EventId,
+        /// The only buffered events that the task has to send. Earlier tasks send those before them.
+        added: Option<BufferSpan>,
     },
     /// Send a closed run's whole state.
     SyncWorkflowState,

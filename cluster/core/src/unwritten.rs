@@ -11,11 +11,15 @@ use proto_ids::{
 use proto_messages::temporal::api::{enums::v1::EventType, history::v1::HistoryEvent};
 
 use crate::{
-    DecisionContext, Limits, MutableState, Refusal, Task, TaskKind, VersionItem,
+    DecisionContext, Delta, Limits, MutableState, Refusal, Task, TaskKind, VersionItem,
     apply::Scope,
-    component::update,
+    component::{
+        buffer::{self, Buffer, BufferLayout},
+        update,
+    },
     decision::Decision,
     event::{Attributes, BUFFERED},
+    task::BufferSpan,
     transition::Applied,
 };
 
@@ -24,6 +28,8 @@ use crate::{
 pub struct BufferedEvents {
     /// The last event of the branch that they follow.
     pub last_event: VersionItem,
+    /// The number of events before `events`, which were sent earlier.
+    pub omitted: usize,
     /// The events, in the order of their arrival.
     pub events: Vec<HistoryEvent>,
 }
@@ -43,21 +49,48 @@ impl MutableState {
         events.first()?;
         Some(BufferedEvents {
             last_event: self.versions.current().last()?,
+            omitted: 0,
             events: events.to_vec(),
         })
     }
 
-    /// Stores another cluster's buffered events, and returns whether they were new. A buffer only
-    /// grows until the next event, so the longer list is the newer one.
-    pub(crate) fn take_buffered_events(&mut self, remote: BufferedEvents) -> bool {
-        let is_newer = self.is_running()
+    /// Whether this copy would store `remote`, but is missing events that come before it.
+    pub fn has_gap_before(&self, remote: &BufferedEvents) -> bool {
+        self.accepts(remote) && self.execution_info.remote_buffer.len() < remote.omitted
+    }
+
+    fn accepts(&self, remote: &BufferedEvents) -> bool {
+        self.is_running()
             && self.buffered.is_empty()
             && self.versions.current().last() == Some(remote.last_event)
-            && self.execution_info.remote_buffer.len() < remote.events.len();
-        if is_newer {
-            self.execution_info.0.remote_buffer = remote.events;
+    }
+
+    /// Stores another cluster's buffered events, and returns whether any was new. A buffer only
+    /// grows until the next event, so its position identifies an event.
+    pub(crate) fn take_buffered_events(
+        &mut self,
+        remote: BufferedEvents,
+        layout: BufferLayout,
+        delta: &mut Delta,
+    ) -> bool {
+        if !self.accepts(&remote) || self.has_gap_before(&remote) {
+            return false;
         }
-        is_newer
+        let buffer = &mut self.execution_info.0.remote_buffer;
+        let before = buffer.len();
+        for event in remote.events.into_iter().skip(before - remote.omitted) {
+            let row = buffer.push(event, layout);
+            delta.items.extend(buffer::remote_item_key(row));
+        }
+        before < buffer.len()
+    }
+
+    /// Empties the remote buffer, and returns it.
+    pub(crate) fn clear_remote_buffer(&mut self, delta: &mut Delta) -> Buffer {
+        let cleared = std::mem::take(&mut self.execution_info.0.remote_buffer);
+        let keys = cleared.rows().filter_map(buffer::remote_item_key);
+        delta.items.extend(keys);
+        cleared
     }
 
     /// Whether a client has asked to delete the run, and no cluster has continued it since.
@@ -88,18 +121,19 @@ impl MutableState {
         }
         if ctx.limits.replicates_unwritten_requests {
             self.execution_info.0.deletion_version = ctx.version;
-            tasks.extend(self.sync_unwritten_requests());
+            tasks.extend(self.sync_unwritten_requests(None));
         }
         tasks
     }
 
-    pub(crate) fn sync_unwritten_requests(&self) -> Option<Task> {
+    pub(crate) fn sync_unwritten_requests(&self, added: Option<BufferSpan>) -> Option<Task> {
         let last = self.versions.current().last()?;
         (!mutant::is(Mutant::UnwrittenNotQueued)).then_some(Task {
             version: last.version,
             fire_at: None,
             kind: TaskKind::SyncUnwrittenRequests {
                 last_event_id: last.event_id,
+                added,
             },
         })
     }
@@ -124,8 +158,8 @@ impl MutableState {
     }
 
     /// Empties the remote buffer, and returns the events that this cluster can write.
-    fn drain_remote_buffer(&mut self, limits: &Limits) -> Vec<HistoryEvent> {
-        let mut events = std::mem::take(&mut self.execution_info.0.remote_buffer);
+    fn drain_remote_buffer(&mut self, limits: &Limits, delta: &mut Delta) -> Vec<HistoryEvent> {
+        let mut events = self.clear_remote_buffer(delta).to_vec();
         events.retain(|event| !reports_other_run(event.event_type()));
         if events.is_empty() {
             return events;
@@ -178,7 +212,12 @@ impl Decision<'_> {
     /// Moves the events that another cluster buffered to this cluster's buffer. They keep their
     /// times, by which the ledger recognizes them.
     pub(crate) fn adopt_remote_buffer(&mut self) -> Result<(), Refusal> {
-        for mut event in self.ms.drain_remote_buffer(self.ctx.limits) {
+        let mut removed = Delta::default();
+        let events = self.ms.drain_remote_buffer(self.ctx.limits, &mut removed);
+        for key in removed.items {
+            self.touch(key);
+        }
+        for mut event in events {
             event.version = self.version().get();
             self.buffer_event(event)?;
         }

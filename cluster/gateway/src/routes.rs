@@ -3,6 +3,7 @@
 //! A report stays when its frontend stops responding. So a former active cluster that returns with an
 //! old failover version does not take the route back, even if the new one is down.
 
+mod distance;
 mod frontends;
 mod names;
 #[cfg(test)]

@@ -34,6 +34,9 @@ impl Watcher {
             match self.poll(known_digest).await {
                 Ok(response) => {
                     known_digest = Some(response.digest);
+                    if let Some(waited) = response.wait_time.and_then(|it| it.try_into().ok()) {
+                        self.record_round_trip(began.elapsed().saturating_sub(waited));
+                    }
                     let report = response.routes.map(|it| Report::new(response.digest, it));
                     self.publish(Contact::Up, report);
                     sleep_until(began + POLL_INTERVAL).await;
@@ -75,6 +78,14 @@ impl Watcher {
         Ok(response
             .map_err(|_| Status::deadline_exceeded("it does not respond"))??
             .into_inner())
+    }
+
+    fn record_round_trip(&self, round_trip: Duration) {
+        self.discovery.change_routes(|routes| {
+            routes.record_round_trip(&self.address, round_trip);
+            // No open call depends on it.
+            false
+        });
     }
 
     fn publish(&self, contact: Contact, report: Option<Report>) {

@@ -1,5 +1,5 @@
-//! Pollers against tasks: who gets what, in which order, and how fast. Pollers are served in the
-//! order they came; tasks by priority, then by their turns, then in the order they came.
+//! Pollers against tasks: who gets what, in which order, and how fast. Pollers are served by their
+//! rank, then in the order they came; tasks by priority, then by their turns, then in the order they came.
 //! No clock of its own, no waiting.
 
 mod key_index;
@@ -82,10 +82,11 @@ impl<P, T> Default for Matcher<P, T> {
 }
 
 impl<P, T> Matcher<P, T> {
-    /// Adds a waiting poller at the end of the line.
-    pub fn add_poller(&mut self, poller: P) -> Slot {
+    /// Adds a waiting poller behind those of the same or a lower rank.
+    pub fn add_poller_by<R: Ord>(&mut self, poller: P, rank: impl Fn(&P) -> R) -> Slot {
         let slot = self.slot();
-        self.pollers.push_back((slot, poller));
+        let at = (self.pollers).partition_point(|(_, other)| rank(other) <= rank(&poller));
+        self.pollers.insert(at, (slot, poller));
         slot
     }
 

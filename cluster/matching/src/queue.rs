@@ -71,6 +71,7 @@ pub(crate) struct Poller {
     /// The worker process; may be empty.
     pub(crate) worker_key: String,
     since: Timestamp,
+    is_distant: bool,
     hand: oneshot::Sender<Assigned>,
 }
 
@@ -212,12 +213,14 @@ impl Queue {
             state.worker_limit = limit;
             state.limit();
         }
-        let slot = state.matcher.add_poller(Poller {
+        let poller = Poller {
             poller_id: poller_id.to_owned(),
             worker_key: worker_key.to_owned(),
             since: now,
+            is_distant: worker.is_distant,
             hand,
-        });
+        };
+        let slot = state.matcher.add_poller_by(poller, |it| it.is_distant);
         self.pump(&mut state, now);
         (slot, task)
     }
@@ -315,7 +318,7 @@ impl Queue {
                         state.matcher.refund(task.terms());
                         // The poller stays first in line for the next one.
                         state.complete(task, Fate::Done);
-                        state.matcher.add_poller(poller);
+                        state.matcher.add_poller_by(poller, |it| it.is_distant);
                         continue;
                     }
                     if !task.is_call() {

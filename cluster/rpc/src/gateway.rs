@@ -41,6 +41,8 @@ const CALL_ID: &str = "meridian-gateway-call-id";
 const AGE: &str = "meridian-gateway-age";
 /// Present in the last attempt of a gateway that is stopping.
 const DRAINING: &str = "meridian-gateway-draining";
+/// Present in a poll if the gateway is nearer to another cluster than to the one that it calls.
+const DISTANT: &str = "meridian-gateway-distant";
 /// A standby sets it in a call that it forwards.
 const FORWARDED: HeaderName = HeaderName::from_static("xdc-redirection-api");
 const CLIENTS_MAX: usize = 1_024;
@@ -112,6 +114,17 @@ pub fn attempt_in(headers: &MetadataMap) -> Option<GatewayAttempt> {
         is_repeat: headers.contains_key(REPEAT),
         is_draining: headers.contains_key(DRAINING),
     })
+}
+
+/// Marks the poll of a worker in another region.
+pub fn mark_distant(headers: &mut HeaderMap) {
+    headers.insert(DISTANT, HeaderValue::from_static("true"));
+}
+
+/// Whether a poll comes from another region, through a gateway or a standby. Any caller may claim
+/// that, because it only puts its own poll last.
+pub fn is_distant(headers: &MetadataMap) -> bool {
+    headers.contains_key(DISTANT) || headers.contains_key(FORWARDED.as_str())
 }
 
 /// Returns the id of the attempt's call, unless its gateway is older than 0.7.0.

@@ -112,7 +112,7 @@ impl Node {
             "no service to run; specify at least one of frontend, history, matching, worker"
         );
         if matches!(store, NodeStore::Configured) && roles.contains(&Role::History) {
-            crate::datastore::pool_size::follow_cores(&mut config.datastore).await;
+            crate::datastore::pool_size::follow_cores(&mut config, &env).await;
         }
         let tasks = Tasks::new(config.cluster.name.clone());
         match Self::start_in(env, store, &config, roles, witness, &tasks).await {

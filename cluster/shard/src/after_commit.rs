@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cluster_core::task::Category;
 use cluster_shard_state::{
     Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite, SpillKey, StoredChange,
 };
@@ -58,6 +59,13 @@ impl Followers for Shard {
             .event_cache
             .extend(&shard.host, run.history, run.deleted);
         let is_marked = run.change.as_ref().is_some_and(|change| change.is_marked);
+        let registry = &shard.host.deps.registry;
+        if registry.synchronous_by_id(&run.run.namespace_id).is_some() {
+            let mut tasks = run.tasks.iter().map(|(task, _)| task);
+            if let Some(last) = tasks.rfind(|it| it.task.kind.category() == Category::Replication) {
+                shard.queues.note_awaited(last.task_id);
+            }
+        }
         let (due, look_at) = shard.queues.committed(&run.run, run.change, run.tasks);
         if is_marked {
             self.mark_dirty();

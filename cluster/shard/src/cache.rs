@@ -17,7 +17,7 @@ use std::{
 use cluster_core::{Delta, MutableState, Task};
 use cluster_shard_state::WorkflowKey;
 use parking_lot::Mutex;
-use proto_ids::{RunId, RunKey, maps::HashMap};
+use proto_ids::{RunId, RunKey, TaskId, maps::HashMap};
 use schema_store::execution::{CurrentRecord, HistoryNode};
 use tokio::{
     sync::{Mutex as AsyncMutex, OwnedMutexGuard},
@@ -60,6 +60,9 @@ pub(crate) struct Cached {
     pub(crate) epoch: u64,
     /// The last write that was submitted; an answer that depends on this state waits for it.
     pub(crate) last: Option<Arc<Ticket>>,
+    /// Set while the last writes only schedule or start a workflow task: an upper bound on the
+    /// replication tasks of the writes before them.
+    pub(crate) before_workflow_task: Option<TaskId>,
     /// State in memory is invalid: it is dropped once the last write has ended.
     pub(crate) reload: bool,
     /// The current pointer; the outer `None` means not loaded.

@@ -38,6 +38,9 @@ pub(crate) struct Unconfirmed<T>(T);
 pub(crate) enum Reveals {
     /// In a synchronous namespace, only what the standby has confirmed.
     Confirmed,
+    /// Also the scheduling and the start of a workflow task. A takeover that loses them only repeats
+    /// the task, because the standby must confirm the task's result.
+    WorkflowTask,
     /// Whatever is durable in this cluster.
     Unconfirmed,
 }
@@ -60,23 +63,39 @@ impl<T> Unconfirmed<T> {
 impl ConfirmationGate<'_> {
     /// Returns a value that was read from a workflow, or decided on it. `began` is the namespace
     /// under which a transaction began; it may have failed over or become synchronous since.
+    /// `last_task` is the task that must be confirmed, if that is not the workflow's last one.
     pub(crate) async fn release<T>(
         &self,
         value: Unconfirmed<T>,
         (namespace_id, workflow_id): (&NamespaceId, &WorkflowId),
         began: Option<&Namespace>,
+        last_task: Option<TaskId>,
     ) -> Result<T, ShardError> {
-        if self.reveals == Reveals::Confirmed && !mutant::is(Mutant::AnswerBeforeConfirmation) {
+        if self.reveals != Reveals::Unconfirmed && !mutant::is(Mutant::AnswerBeforeConfirmation) {
             let now = self.host.deps.registry.synchronous_by_id(namespace_id);
             let began = began.filter(|began| began.confirming_standby().is_some());
             if let Some(namespace) = began.or(now.as_deref()) {
                 // A write that fails here takes effect all the same, so it waits for as long as the
                 // cluster may need to continue alone. A read is simply repeated.
                 let patience = began.map_or(WithoutStandby::Waits, Namespace::without_standby);
-                Box::pin(self.await_workflow(namespace, workflow_id, patience)).await?;
+                Box::pin(self.await_workflow(namespace, workflow_id, last_task, patience)).await?;
             }
         }
         Ok(value.0)
+    }
+
+    /// Returns when the standby last confirmed anything on the workflow's stream.
+    pub(crate) fn last_confirmed_at(
+        &self,
+        namespace: &Namespace,
+        workflow_id: &WorkflowId,
+    ) -> Option<Instant> {
+        let standby = namespace.confirming_standby()?;
+        let theirs =
+            ShardId::for_workflow(&namespace.id, workflow_id, self.shard_count_of(standby));
+        let reader = reader_name(standby.as_str(), theirs);
+        let arrived = self.queues.state.lock().confirmations.last_arrival(&reader);
+        arrived.map(Instant::from_std)
     }
 
     /// Whether a confirmation is overdue. Callers then fail, so that unconfirmed writes do not pile up.
@@ -84,7 +103,7 @@ impl ConfirmationGate<'_> {
         let standby = namespace.confirming_standby();
         standby.is_some_and(|standby| {
             let (id, version) = (&namespace.id, namespace.failover_version);
-            self.reveals == Reveals::Confirmed
+            self.reveals != Reveals::Unconfirmed
                 && (self.queues.state.lock().confirmations).is_stalled(
                     id,
                     version,
@@ -140,6 +159,7 @@ impl ConfirmationGate<'_> {
         &self,
         namespace: &Namespace,
         workflow_id: &WorkflowId,
+        last_task: Option<TaskId>,
         patience: WithoutStandby,
     ) -> Result<(), ShardError> {
         if !namespace.is_active_in(&self.host.deps.clusters.current_name()) {
@@ -156,7 +176,9 @@ impl ConfirmationGate<'_> {
         let awaited = {
             let mut state = self.queues.state.lock();
             let end = state.end();
-            let last = (state.confirmations).last_task(&namespace.id, workflow_id, end);
+            let last = last_task.unwrap_or_else(|| {
+                (state.confirmations).last_task(&namespace.id, workflow_id, end)
+            });
             let awaited = awaited(namespace, standby, theirs, last);
             if state.confirmations.has(&awaited) {
                 return Ok(());

@@ -15,7 +15,7 @@ use schema_store::{
     history::{Direction, HistoryRange, HistoryStore},
 };
 
-use crate::small_batches;
+use crate::{compressed_rows::read_history_rows, small_batches};
 
 /// A part ends before the event that would take it beyond this size.
 const PART_BYTES: usize = 4 << 20;
@@ -127,13 +127,16 @@ async fn join(
         ..part
     };
     let end = readable_end(range, &whole);
-    let parts = store.history_read(HistoryRange {
-        from: ids.start,
-        until: end,
-        limit: usize::try_from(end.saturating_sub(ids.start)).map_or(1, |ids| ids.max(1)),
-        direction: Direction::Forward,
-        ..range.clone()
-    });
+    let parts = read_history_rows(
+        store,
+        HistoryRange {
+            from: ids.start,
+            until: end,
+            limit: usize::try_from(end.saturating_sub(ids.start)).map_or(1, |ids| ids.max(1)),
+            direction: Direction::Forward,
+            ..range.clone()
+        },
+    );
     let (mut data, mut next) = (BytesMut::new(), ids.start);
     for part in parts.await? {
         if part.node_id == next && batch_of(&part).as_ref() == Some(&ids) {
@@ -292,6 +295,29 @@ mod tests {
             .await;
             assert!(matches!(read, Err(StoreError::Corrupt(_))), "{length}");
         }
+    }
+
+    #[tokio::test]
+    async fn compressed_rows_read_like_plain_ones() {
+        let batches = vec![
+            node_with(600, "a", 1..3),
+            node_with(600, "a", 3..4),
+            node("a", 4..11),
+            node_with(1, "a", 11..12),
+        ];
+        let packed = small_batches::pack(batches.clone()).into_iter();
+        let mut rows = Vec::from_iter(packed.flat_map(split));
+        let mut compressor = crate::compressed_rows::RowCompressor::default();
+        rows.iter_mut().for_each(|row| compressor.compress(row));
+        assert!(rows.iter().all(|row| row.data.len() < 1_000));
+
+        let all = range("a", 1..12, 9, Direction::Forward);
+        let read = read_batches(&*store(rows.clone()).await.history, all.clone()).await;
+        assert!(read.unwrap() == batches);
+
+        rows[0].data.truncate(20);
+        let read = read_batches(&*store(rows).await.history, all).await;
+        assert!(matches!(read, Err(StoreError::Corrupt(_))));
     }
 
     #[test]

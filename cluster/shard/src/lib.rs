@@ -30,9 +30,11 @@ mod checksum;
 mod collected;
 mod commit;
 mod commit_times;
+mod compressed_rows;
 mod confirmation;
 mod controller;
 mod damaged_runs;
+mod dispatch_fence;
 mod dispatcher;
 mod dlq;
 mod error;
@@ -79,7 +81,9 @@ pub use cluster_shard_state::{
     LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, backup_reader,
     reader_name,
 };
+pub use compressed_rows::read_history_rows;
 pub use controller::{Acquisition, Shards};
+pub use dispatch_fence::StillActive;
 pub use dlq::{TaskDlq, dlq_name};
 pub use error::{ReadError, ShardError, TxnError, UpdateError};
 pub use history::HistoryPage;

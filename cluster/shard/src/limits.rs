@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_core::{DefaultRetry, Limits};
+use cluster_core::{DefaultRetry, Limits, component::buffer::BufferLayout};
 use cluster_runtime::{
     AnyKey, Key, Settings,
     settings::{FOREVER, UNLIMITED},
@@ -205,6 +205,11 @@ impl NamespaceLimits {
             stores_pause_request_ids: level >= FormatLevel::V3,
             bounds_activity_payloads: level >= FormatLevel::V5,
             replicates_unwritten_requests: namespace.is_replicated() && level >= FormatLevel::V5,
+            buffer_layout: if level >= FormatLevel::V7 {
+                BufferLayout::RowPerEvent
+            } else {
+                BufferLayout::SharedRow
+            },
             ..Limits::default()
         }
     }

@@ -27,6 +27,8 @@ pub(crate) struct Queues {
     /// behind an earlier trim.
     pub(crate) advancing: tokio::sync::Mutex<()>,
     watermark: watch::Sender<TaskId>,
+    /// The highest id for which a caller may wait for a standby.
+    awaited: watch::Sender<TaskId>,
     /// The callers that wait for a standby. Lock it after `state`.
     pub(crate) waiters: Mutex<Vec<Waiter>>,
 }
@@ -44,6 +46,7 @@ impl Queues {
     pub(crate) fn new(state: QueueState) -> Self {
         Self {
             watermark: watch::Sender::new(state.end()),
+            awaited: watch::Sender::default(),
             waiters: Mutex::default(),
             state: Mutex::new(state),
             window: tokio::sync::Mutex::default(),
@@ -100,6 +103,16 @@ impl Queues {
     /// Exclusive: everything below is durable.
     pub(crate) fn watermark(&self) -> watch::Receiver<TaskId> {
         self.watermark.subscribe()
+    }
+
+    /// Makes the streams report their position beyond `id` without delay. Call it before [`Self::publish`].
+    pub(crate) fn note_awaited(&self, id: TaskId) {
+        self.awaited
+            .send_modify(|highest| *highest = id.max(*highest));
+    }
+
+    pub(crate) fn awaited(&self) -> watch::Receiver<TaskId> {
+        self.awaited.subscribe()
     }
 
     /// Notes that a task is done.

@@ -7,8 +7,9 @@ use schema_store::execution::CurrentRecord;
 use tokio::sync::watch;
 
 use crate::{
+    cache::Slot,
     commit::Pending,
-    confirmation::Unconfirmed,
+    confirmation::{Reveals, Unconfirmed},
     error::{ReadError, ShardError},
     record,
     shard::{Shard, key_of},
@@ -25,9 +26,31 @@ impl Shard {
     ) -> Result<T, ReadError> {
         let mut locked = Locked::lock(self, key_of(&key.namespace_id, &key.workflow_id)).await?;
         let found = locked.find_meant(&key.run_id).await?;
+        if let Some(run) = found.map(|at| locked.run_at(at))
+            && self.must_store_first(run)
+        {
+            let key = run.mutable_state.key.clone();
+            drop(locked);
+            let value = Box::pin(self.read_stored(&key, f)).await?;
+            self.confirm_glance(&key).await?;
+            return Ok(value);
+        }
         let value = locked.answer(|cached| found.map(|at| f(&cached.runs[at].mutable_state)));
         let value = self.reveal(value, &key.namespace_id, &key.workflow_id);
         value.await?.ok_or(ReadError::NotFound)
+    }
+
+    /// Whether the run has a write-behind event, which this handle may reveal only once a standby has
+    /// confirmed it. A client that follows the history could otherwise miss the event that replaces it.
+    fn must_store_first(&self, run: &Slot) -> bool {
+        let is_synchronous = || {
+            let id = &run.mutable_state.key.namespace_id;
+            let namespace = self.0.host.deps.registry.synchronous_by_id(id);
+            namespace.is_some_and(|namespace| namespace.confirming_standby().is_some())
+        };
+        (run.write_behind.as_ref()).is_some_and(|behind| !behind.nodes.is_empty())
+            && self.confirmation_gate().reveals == Reveals::Confirmed
+            && is_synchronous()
     }
 
     /// Returns what was read from a workflow, once it is durable and confirmed.
@@ -38,7 +61,8 @@ impl Shard {
         workflow_id: &WorkflowId,
     ) -> Result<T, ShardError> {
         let (value, gate) = (read.durable().await?, self.confirmation_gate());
-        gate.release(value, (namespace_id, workflow_id), None).await
+        gate.release(value, (namespace_id, workflow_id), None, None)
+            .await
     }
 
     /// Waits until the standby of a synchronous namespace has what [`Self::glance`] has returned.
@@ -47,7 +71,8 @@ impl Shard {
             self.confirmation_gate(),
             (&key.namespace_id, &key.workflow_id),
         );
-        gate.release(Unconfirmed::new(()), workflow, None).await
+        gate.release(Unconfirmed::new(()), workflow, None, None)
+            .await
     }
 
     /// [`Self::read`] for scans: a run that is not in memory is read from the store and not kept.

@@ -12,6 +12,8 @@ use schema_store::{
     history::{Direction, HistoryRange, HistoryStore, segments},
 };
 
+use crate::compressed_rows::read_history_rows;
+
 /// A read asks for as many rows as it needs batches, so these bound what it reads in vain.
 const ROW_BYTES_MAX: usize = 4 << 10;
 const BATCHES_MAX: usize = 16;
@@ -85,7 +87,7 @@ pub(crate) async fn read(
     range: &HistoryRange,
 ) -> Result<Vec<HistoryNode>, StoreError> {
     let mut found = Vec::new();
-    for row in store.history_read(range.clone()).await? {
+    for row in read_history_rows(store, range.clone()).await? {
         if !row.data.starts_with(&HEADER_KEY) {
             found.push(row);
             continue;

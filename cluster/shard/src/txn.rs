@@ -38,7 +38,7 @@ pub use removal::Announcement;
 use handed_out::HandedOut;
 pub(crate) use locked::Locked;
 pub use staged::CurrentChange;
-use staged::{Staged, node_of, stronger};
+use staged::{Staged, begins_workflow_task, node_of, stronger};
 
 /// The condition under which a transaction may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,8 +176,11 @@ impl Txn {
         }
         let slot = self.slot(run_id)?;
         let branch = branch_of(&slot.mutable_state)?;
+        let batches = transition.events.iter();
+        let workflow_task_nodes = batches.filter(|batch| begins_workflow_task(batch)).count();
         let nodes = transition.events.into_iter().map(|b| node_of(&branch, b));
         let staged = self.stage(run_id);
+        staged.workflow_task_nodes += workflow_task_nodes;
         staged.nodes.extend(nodes);
         staged.delta.merge(transition.delta);
         staged.tasks.extend(transition.tasks);
@@ -361,6 +364,7 @@ impl Txn {
     /// the last write of this workflow id that it may have seen.
     pub(crate) async fn end<T, E>(mut self, result: Result<T, E>) -> Result<T, TxnError<E>> {
         self.check_handed_out();
+        let awaited = self.last_task_before_workflow_task();
         let submitted = match &result {
             Ok(_) if self.invalidated => Err(TxnError::Shard(ShardError::Dropped(
                 "the transaction was invalidated".to_owned(),
@@ -372,6 +376,9 @@ impl Txn {
         self.finished = true;
         if self.invalidated || submitted.is_err() || (result.is_err() && !self.staged.is_empty()) {
             self.locked.invalidate();
+        }
+        if awaited.is_some() {
+            self.locked.cached.before_workflow_task = awaited;
         }
         let answer = self.locked.pending(result);
         let (mut shard, began) = self.locked.stopwatch();
@@ -388,7 +395,9 @@ impl Txn {
             shard.confirmation_gate(),
             (&namespace.id, &entry.key.workflow_id),
         );
-        let answer = gate.release(answer, workflow, Some(&namespace)).await?;
+        let answer = gate
+            .release(answer, workflow, Some(&namespace), awaited)
+            .await?;
         answer.map_err(TxnError::Decided)
     }
 
@@ -439,6 +448,7 @@ impl Txn {
                     overwrites: false,
                     delta: Delta::default(),
                     nodes: Vec::new(),
+                    workflow_task_nodes: 0,
                     branches: Vec::new(),
                     tasks: Vec::new(),
                     rescheduled: Vec::new(),

@@ -13,7 +13,8 @@ use proto_failover::meridian::gateway::v1::{
 };
 use proto_failover_service::meridian::gateway::v1::routing_service_server::RoutingService;
 use proto_ids::FormatLevel;
-use tokio::time::sleep;
+use proto_messages::time::duration_to_proto;
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use crate::preflight::polled_queues::PolledQueues;
@@ -75,6 +76,14 @@ impl RoutingService for Routing {
         &self,
         request: Request<GetRoutesRequest>,
     ) -> Result<Response<GetRoutesResponse>, Status> {
+        let began = Instant::now();
+        let respond = |digest, routes| {
+            Ok(Response::new(GetRoutesResponse {
+                digest,
+                routes,
+                wait_time: Some(duration_to_proto(began.elapsed())),
+            }))
+        };
         let request = request.into_inner();
         if !gateway::is_name(&request.gateway) {
             return Err(Status::invalid_argument("the gateway's name is not valid"));
@@ -88,16 +97,13 @@ impl RoutingService for Routing {
             let routes = self.routes();
             let digest = farmhash::fingerprint64(&routes.encode_to_vec());
             if request.known_digest != Some(digest) {
-                return Ok(Response::new(GetRoutesResponse {
-                    digest,
-                    routes: Some(routes),
-                }));
+                return respond(digest, Some(routes));
             }
             drop(routes);
             sleep(SCAN_INTERVAL).await;
             tokio::select! {
                 biased;
-                _ = &mut end => return Ok(Response::new(GetRoutesResponse { digest, routes: None })),
+                _ = &mut end => return respond(digest, None),
                 Ok(()) = changes.changed() => {}
             }
         }

@@ -62,6 +62,8 @@ pub(super) struct Absorbed {
     pub displaced: Vec<Reappliable>,
     /// Whether this run has lost its workflow id to another run.
     pub is_displaced: bool,
+    /// Whether the buffered events were not stored, because earlier ones are missing.
+    pub has_buffer_gap: bool,
 }
 
 impl Work {
@@ -113,6 +115,8 @@ pub(super) async fn absorb(
     }
     if absorbed.batches > 0 {
         take_non_history(txn, &work.key.run_id, work.non_history.clone()).await?;
+        let run = txn.peek(&work.key.run_id).await?;
+        absorbed.has_buffer_gap = run.is_some_and(|run| unwritten::has_gap(run, &work.non_history));
         note_reset(txn, work, absorbed.batches).await?;
         if (is_new || was_copy_of_base)
             && let Some(reset_run_id) = resets::find_reset_of(txn, &work.key.run_id).await?

@@ -28,7 +28,7 @@ use super::{
     activity_state::in_flight,
     context::{Applier, ApplyTarget},
     error::ApplyError,
-    status,
+    status, unwritten,
 };
 
 /// What a task would change in the active cluster, if its write is of a fenced version.
@@ -168,7 +168,9 @@ impl Fence<'_> {
             Some(run) => {
                 let of_sender = self.of_sender.filter(|version| end.version <= *version);
                 let version = of_sender.or(is_fenced.then_some(end.version))?;
-                run.clone().sync_non_history(state.clone())?;
+                if !unwritten::has_gap(run, state) {
+                    run.clone().sync_non_history(state.clone())?;
+                }
                 version
             }
         };

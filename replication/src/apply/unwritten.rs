@@ -21,7 +21,9 @@ pub(super) async fn admit(
         return Ok(Vec::new());
     }
     let context = txn.decision_context();
-    if !context.borrowed().limits.replicates_unwritten_requests {
+    let limits = context.borrowed().limits;
+    state.buffer_layout = limits.buffer_layout;
+    if !limits.replicates_unwritten_requests {
         state.buffered = None;
         state.deletion_version = FailoverVersion::default();
     }
@@ -37,6 +39,11 @@ pub(super) async fn admit(
         kind: TaskKind::InheritDeletion,
     };
     Ok(Vec::from_iter(is_new.then_some(task)))
+}
+
+/// Whether the state's buffered events come after others that the run is missing.
+pub(super) fn has_gap(run: &MutableState, state: &NonHistoryState) -> bool {
+    (state.buffered.as_ref()).is_some_and(|buffered| run.has_gap_before(buffered))
 }
 
 /// Returns the requests in the run's remote buffer that `batches` would drop without containing them.
@@ -76,5 +83,5 @@ pub(super) fn passed_over(
         reapplied: &Default::default(),
         failover_version: run.last_version(),
     };
-    winner.missing_by_content(&[copy(buffer.clone())])
+    winner.missing_by_content(&[copy(buffer.to_vec())])
 }

@@ -21,16 +21,18 @@ use proto_ids::{
     mutant::{self, Mutant},
 };
 use proto_replication::{
-    meridian::replication::v1::{Confirmation, ConfirmedNamespaces},
+    meridian::replication::v1::Confirmation,
     temporal::server::api::replication::v1::ReplicationTask,
 };
 use replication_peer::{dlq::PAGE_MAX, wire};
 use schema_store::StoreError;
+use tonic::metadata::MetadataMap;
 
 use super::{
     lanes::Lanes,
     stream::{PullStream, Waiting},
 };
+use crate::confirmed_list::{self, ConfirmedList, SendersList, Versions};
 
 /// How often the dead-letter queue is read again while it blocks a namespace.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
@@ -43,7 +45,8 @@ pub(super) struct Confirmations<'a> {
     /// The registry's synchronous namespaces, from which `tracked` was derived.
     synchronous: Arc<BTreeMap<NamespaceId, Arc<Namespace>>>,
     /// Those that the source has to get confirmed by this cluster, with their failover versions.
-    tracked: BTreeMap<NamespaceId, i64>,
+    tracked: Arc<Versions>,
+    senders_list: SendersList,
     /// Their unfinished tasks. No set is empty.
     in_flight: BTreeMap<NamespaceId, BTreeSet<TaskId>>,
     /// Namespaces whose tasks below this id arrived before they were tracked.
@@ -67,11 +70,12 @@ pub(super) enum Urgency {
 }
 
 impl<'a> Confirmations<'a> {
-    pub fn new(stream: &'a PullStream) -> Self {
+    pub fn new(stream: &'a PullStream, headers: &MetadataMap) -> Self {
         Self {
             stream,
             synchronous: Arc::default(),
-            tracked: BTreeMap::new(),
+            tracked: Arc::default(),
+            senders_list: SendersList::from_headers(headers, own_list(stream)),
             in_flight: BTreeMap::new(),
             untracked_below: BTreeMap::new(),
             dead_letters: None,
@@ -95,18 +99,17 @@ impl<'a> Confirmations<'a> {
         if Arc::ptr_eq(&synchronous, &self.synchronous) {
             return;
         }
-        let here = deps.remotes.clusters().current_name();
-        let own = synchronous.values().filter(|namespace| {
-            namespace.is_active_in(&self.stream.cluster)
-                && namespace.synchronous().and_then(|sync| sync.standby) == Some(&here)
-        });
-        let mut tracked =
-            BTreeMap::from_iter(own.map(|n| (n.id.clone(), n.failover_version.get())));
         self.synchronous = synchronous;
+        let mut tracked = own_list(self.stream).versions;
         if mutant::is(Mutant::OldVersionConfirmed) {
-            tracked.extend(self.tracked.clone());
+            Arc::make_mut(&mut tracked).extend(Versions::clone(&self.tracked));
         }
         if tracked == self.tracked {
+            // Lets the host drop the equal, older copy.
+            if !self.is_list_unsent && !tracked.is_empty() {
+                self.senders_list.update(&tracked);
+            }
+            self.tracked = tracked;
             return;
         }
         let high = lanes.high_mark().map(|mark| mark.id).unwrap_or_default();
@@ -115,7 +118,11 @@ impl<'a> Confirmations<'a> {
             .extend(new.map(|id| (id.clone(), high)));
         self.in_flight.retain(|id, _| tracked.contains_key(id));
         (self.tracked, self.is_list_unsent, self.urgency) = (tracked, true, Urgency::Now);
-        if self.loading.is_none() {
+        // Once the queue has been read, `finish` notes each new dead letter. Only a removal needs
+        // another read.
+        let is_stale = (self.dead_letters.as_ref())
+            .is_none_or(|known| known.keys().any(|id| self.tracked.contains_key(id)));
+        if self.loading.is_none() && is_stale {
             self.start_loading(Duration::ZERO);
         }
     }
@@ -207,11 +214,16 @@ impl<'a> Confirmations<'a> {
             note(&mut unapplied, id.clone(), low);
         }
         unapplied.retain(|id, _| self.tracked.contains_key(id));
-        let versions = self.tracked.iter().map(|(id, v)| (id.to_string(), *v));
+        let (namespaces, changes) = match &self.senders_list {
+            _ if !self.is_list_unsent => (None, None),
+            SendersList::Known(old) => (None, Some(confirmed_list::changes(old, &self.tracked))),
+            SendersList::Unknown | SendersList::Unsupported => {
+                (Some(confirmed_list::whole(&self.tracked)), None)
+            }
+        };
         Some(Confirmation {
-            namespaces: self.is_list_unsent.then(|| ConfirmedNamespaces {
-                failover_versions: versions.collect(),
-            }),
+            namespaces,
+            changes,
             received_below: received_below.get(),
             unapplied: (unapplied
                 .iter()
@@ -222,7 +234,9 @@ impl<'a> Confirmations<'a> {
 
     /// Notes that an acknowledgement was sent with the result of [`Self::current`].
     pub fn sent(&mut self, had_confirmation: bool) {
-        self.is_list_unsent &= !had_confirmation;
+        if had_confirmation && std::mem::take(&mut self.is_list_unsent) {
+            self.senders_list.update(&self.tracked);
+        }
         if !self.is_list_unsent {
             self.urgency = Urgency::None;
         }
@@ -235,6 +249,11 @@ impl<'a> Confirmations<'a> {
     fn start_loading(&mut self, delay: Duration) {
         self.loading = Some(Box::pin(load(self.stream, delay)));
     }
+}
+
+fn own_list(stream: &PullStream) -> ConfirmedList {
+    let here = stream.deps.remotes.clusters().current_name();
+    stream.confirmed_lists.get(&stream.cluster, &here)
 }
 
 fn note(firsts: &mut BTreeMap<NamespaceId, TaskId>, id: NamespaceId, task_id: TaskId) {

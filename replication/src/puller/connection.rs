@@ -81,11 +81,14 @@ impl PullStream {
         let (acks, outbound) = mpsc::channel(8);
         let options = Options::current(&self.deps, &self.cluster);
         let Opened {
-            messages, driver, ..
+            messages,
+            driver,
+            headers,
         } = unstored
             .store_during(self.connect(options, outbound))
             .await?;
         unstored.clear();
+        let confirmations = Confirmations::new(self, &{ headers });
         let rejected = Box::pin(tally::until_rejected(&self.deps.remotes, &self.cluster));
         tokio::select! {
             biased;
@@ -93,7 +96,7 @@ impl PullStream {
                 unstored.clear();
                 Err(Status::from(doubt).into())
             }
-            ended = Connection::new(self, unstored, acks).work(messages, options) => Err(ended),
+            ended = Connection::new(self, unstored, confirmations, acks).work(messages, options) => Err(ended),
             never = driver => match never {},
         }
     }
@@ -132,13 +135,14 @@ impl<'a, 'b> Connection<'a, 'b> {
     fn new(
         stream: &'a PullStream,
         unstored: &'b mut Unstored<'a>,
+        confirmations: Confirmations<'a>,
         acks: mpsc::Sender<Box<StreamWorkflowReplicationMessagesRequest>>,
     ) -> Self {
         Self {
             stream,
             lanes: Lanes::default(),
             unstored,
-            confirmations: Confirmations::new(stream),
+            confirmations,
             acks,
             acked: None,
             acked_at: Instant::now(),

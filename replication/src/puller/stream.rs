@@ -41,6 +41,7 @@ pub(super) struct PullStream {
     pub key: StreamKey,
     pub deps: PullerDeps,
     pub transport: Arc<Transport>,
+    pub confirmed_lists: crate::confirmed_list::ConfirmedLists,
     pub status: Arc<Mutex<PullStatus>>,
     pub meters: Received,
     pub failures: Mutex<Failures>,

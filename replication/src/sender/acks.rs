@@ -26,6 +26,7 @@ use super::{
     settings::{ACK_EVERY, STUCK_AFTER, TIERED},
     stream::{End, SendStream},
 };
+use crate::confirmed_list::{self, Versions};
 
 /// Enough for 10,000 synchronous namespaces.
 const CONFIRMATION_BYTES_MAX: usize = 1 << 20;
@@ -34,6 +35,7 @@ impl SendStream {
     /// Takes acknowledgements until the stream has to end.
     pub(super) async fn take_acks(&self, mut acks: BoxStream<'static, Inbound>) -> End {
         let mut patience = None;
+        let mut list = self.peer.announced.clone();
         let mut moved = (None, Instant::now());
         loop {
             let next = match patience {
@@ -54,7 +56,7 @@ impl SendStream {
             if let Some(Ack::SyncReplicationState(state)) = state
                 && let Err(status) = self
                     .take_ack(&state)
-                    .and_then(|()| self.take_confirmation(&confirmation))
+                    .and_then(|()| self.take_confirmation(&confirmation, &mut list))
                     .and_then(|()| self.check_moving(&state, &mut moved))
             {
                 return End::Failed(status);
@@ -106,7 +108,8 @@ impl SendStream {
         taken.map_err(|refused| self.refused(refused.to_string()))
     }
 
-    fn take_confirmation(&self, encoded: &[u8]) -> Result<(), Status> {
+    /// `list` is the one that the client's next changes refer to.
+    fn take_confirmation(&self, encoded: &[u8], list: &mut Arc<Versions>) -> Result<(), Status> {
         if encoded.is_empty() {
             return Ok(());
         }
@@ -123,9 +126,17 @@ impl SendStream {
             )));
         }
         let mut versions = self.confirmed_versions.lock();
-        if let Some(listed) = confirmation.namespaces {
-            let listed = listed.failover_versions.into_iter();
-            *versions = Arc::new(listed.map(|(id, v)| (id.into(), v.into())).collect());
+        let whole = confirmation.namespaces.map(confirmed_list::read_whole);
+        let changed = (confirmation.changes).map(|it| confirmed_list::apply_changes(list, it));
+        if let Some(new) = whole.or(changed) {
+            // Saves a copy for each stream. The lists differ only while a change is in flight.
+            let shared = self.source.expected_list(&self.peer.name);
+            *list = if *shared == new {
+                shared
+            } else {
+                Arc::new(new)
+            };
+            *versions = list.clone();
         }
         let unapplied = confirmation.unapplied.into_iter();
         let confirmation = Confirmation {

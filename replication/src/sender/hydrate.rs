@@ -461,7 +461,7 @@ pub(super) fn raw(row: &QueuedTask) -> ReplicationTaskInfo {
                 .unwrap_or_default();
             TaskType::ReplicationHistory
         }
-        TaskKind::SyncUnwrittenRequests { last_event_id } => {
+        TaskKind::SyncUnwrittenRequests { last_event_id, .. } => {
             raw.first_event_id = last_event_id.get();
             raw.next_event_id = last_event_id.next().get();
             TaskType::ReplicationHistory

@@ -31,7 +31,7 @@ pub(super) fn is_superseded(row: &QueuedTask, message: Option<&ReplicationTask>)
 
 /// Returns the event after which the row's requests were buffered.
 fn last_event(row: &QueuedTask) -> Option<VersionItem> {
-    let TaskKind::SyncUnwrittenRequests { last_event_id } = row.task.kind else {
+    let TaskKind::SyncUnwrittenRequests { last_event_id, .. } = row.task.kind else {
         return None;
     };
     Some(VersionItem {

@@ -1,9 +1,11 @@
 //! A shard of this process as the source of streams.
 
+use std::sync::Arc;
+
 use cluster_core::TaskKind;
 use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader, Shard, ShardError};
-use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
+use namespaces::{Clusters, Namespace, Registry};
 use proto_async_impl::async_impl;
 use proto_ids::{
     ClusterName, FailoverVersion, FormatLevel, ShardId, TaskId,
@@ -12,6 +14,7 @@ use proto_ids::{
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 use replication_peer::{replaced::ReplacedCopies, wire::ErasedEvents};
+use tokio::sync::watch;
 
 use super::{
     aside::UnsentRows,
@@ -23,6 +26,7 @@ use super::{
     source::{ReaderId, SourceError, TaskSource},
     standalone, unwritten,
 };
+use crate::confirmed_list::{ConfirmedLists, Versions};
 
 /// A shard's replication queue, with what is needed to make messages of its rows.
 pub struct ShardSource {
@@ -35,6 +39,7 @@ pub struct ShardSource {
     settings: Settings,
     progress: Progress,
     is_for_temporal: bool,
+    lists: ConfirmedLists,
 }
 
 impl ShardSource {
@@ -51,6 +56,7 @@ impl ShardSource {
         Self {
             shard,
             clusters,
+            lists: ConfirmedLists::new(registry.clone()),
             registry,
             aside,
             held,
@@ -61,9 +67,10 @@ impl ShardSource {
         }
     }
 
-    /// For the stream to this peer.
-    pub(crate) fn towards(self, peer: &Peer) -> Self {
+    /// For the stream to this peer. `lists` are those of the host.
+    pub(crate) fn towards(self, peer: &Peer, lists: &ConfirmedLists) -> Self {
         Self {
+            lists: lists.clone(),
             is_for_temporal: peer.is_temporal,
             ..self
         }
@@ -94,19 +101,22 @@ impl ShardSource {
         }
         let is_active = namespace.is_active_in(&self.clusters.current_name());
         let keeps_unwritten = self.keeps_unwritten_requests(cluster);
-        if let TaskKind::SyncUnwrittenRequests { last_event_id } = row.task.kind {
-            return match keeps_unwritten {
-                true => {
-                    Box::pin(unwritten::message(
-                        &self.shard,
-                        row,
-                        last_event_id,
-                        is_active,
-                    ))
-                    .await
-                }
-                false => Ok(None),
-            };
+        if let TaskKind::SyncUnwrittenRequests {
+            last_event_id,
+            added,
+        } = row.task.kind
+        {
+            if !keeps_unwritten {
+                return Ok(None);
+            }
+            let message = unwritten::message(&self.shard, row, last_event_id, is_active);
+            let mut message = Box::pin(message).await?;
+            if let (Some(task), Some(added)) = (&mut message, added)
+                && self.level_of(cluster) >= Some(FormatLevel::V7)
+            {
+                unwritten::keep_buffered_events(task, added);
+            }
+            return Ok(message);
         }
         if let Some(id) = row
             .run
@@ -173,14 +183,16 @@ impl ShardSource {
 
     /// A Meridian cluster whose level is not known yet gets them: an older one would ignore them.
     fn keeps_unwritten_requests(&self, cluster: &str) -> bool {
-        let is_older = |peer: &ClusterInfo| {
-            let release = peer.release.as_ref();
-            release.is_some_and(|release| release.format_level < FormatLevel::V5)
-        };
-        let peer = self.clusters.get(&cluster.into());
         !self.is_for_temporal
             && !mutant::is(Mutant::BufferedNotCounted)
-            && !peer.is_some_and(|peer| is_older(&peer))
+            && self
+                .level_of(cluster)
+                .is_none_or(|level| FormatLevel::V5 <= level)
+    }
+
+    fn level_of(&self, cluster: &str) -> Option<FormatLevel> {
+        let peer = self.clusters.get(&cluster.into())?;
+        Some(peer.release.as_ref()?.format_level)
     }
 
     /// Whether a deletion has erased the row's events, and another cluster has since resent the run
@@ -272,6 +284,16 @@ impl TaskSource for ShardSource {
 
     async fn turn(&self, most: usize) -> usize {
         self.shard.background_turn(1.0, most).await
+    }
+
+    fn last_awaited(&self) -> watch::Receiver<TaskId> {
+        self.shard.replication_awaited()
+    }
+
+    fn expected_list(&self, cluster: &ClusterName) -> Arc<Versions> {
+        self.lists
+            .get(&self.clusters.current_name(), cluster)
+            .versions
     }
 
     fn is_awaited(&self, cluster: &str) -> bool {

@@ -1,10 +1,15 @@
 //! The source of a stream: one shard's replication queue, and the state that turns a queue row into a
 //! message. A row is a pointer; what is sent is made at the moment of sending and may be newer.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader};
-use proto_ids::{ShardId, TaskId};
+use proto_ids::{ClusterName, ShardId, TaskId};
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
+use tokio::sync::watch;
+
+use crate::confirmed_list::Versions;
 
 /// Why a shard's queue could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +59,12 @@ pub trait TaskSource: Send + Sync + 'static {
 
     /// Whether the callers of any namespace wait for confirmations from this cluster.
     fn is_awaited(&self, cluster: &str) -> bool;
+
+    /// The highest id for which a caller may wait for a confirmation. It need not name a row.
+    fn last_awaited(&self) -> watch::Receiver<TaskId>;
+
+    /// The namespaces that this cluster expects `cluster` to confirm. All streams share the list.
+    fn expected_list(&self, cluster: &ClusterName) -> Arc<Versions>;
 
     /// The message of a row for a cluster; none when nothing has to be sent: the run or record is gone, the
     /// namespace does not live in that cluster, or the row is held until a pause of the namespace ends.

@@ -1,7 +1,7 @@
 //! One stream's loops, one for each lane. Acknowledgements are read while messages are sent: neither may wait for the
 //! other, or a slow receiver would look dead.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use cluster_runtime::{Beat, Settings, SharedClock, retry};
 use cluster_shard::{QueuedTask, reader_name};
@@ -11,7 +11,7 @@ use futures::{
 };
 use namespaces::Clusters;
 use parking_lot::Mutex;
-use proto_ids::{FailoverVersion, NamespaceId, ShardId, TaskId, Timestamp};
+use proto_ids::{ShardId, TaskId, Timestamp};
 use proto_messages::{temporal::server::api::enums::v1::TaskPriority, time};
 use proto_replication::temporal::server::api::{
     adminservice::v1::{
@@ -35,7 +35,7 @@ use super::{
     peer::{Inbound, Outbound, Peer},
     settings::{BATCH_INTERVAL, IDLE_MESSAGE_EVERY, MULTIPLE_BATCHES},
 };
-use crate::{metrics::Sending, watermark::Mark};
+use crate::{confirmed_list::Versions, metrics::Sending, watermark::Mark};
 
 /// Rows read at once.
 const PAGE: usize = 1_000;
@@ -71,7 +71,7 @@ pub(super) struct SendStream {
     pub collection: Arc<Collection>,
     pub lanes: Vec<Lane>,
     /// The synchronous namespaces that the client confirms on this stream.
-    pub confirmed_versions: Mutex<Arc<BTreeMap<NamespaceId, FailoverVersion>>>,
+    pub confirmed_versions: Mutex<Arc<Versions>>,
 }
 
 /// How far a lane is.
@@ -240,9 +240,7 @@ impl SendStream {
                     if let Err(error) = grown {
                         return failed(error);
                     }
-                    if let Some(interval) = self.batch_interval(&sent) {
-                        self.batch_timer.wait(interval).await;
-                    }
+                    self.gather(&sent).await;
                     if let Err(end) = self.send_range(&mut sent, self.source.end()).await {
                         return end;
                     }
@@ -260,7 +258,12 @@ impl SendStream {
                 Box::pin(self.send_page(sent, end)).await?;
             }
             let is_due = sent.reported.is_none() || sent.at.elapsed() >= MARK_EVERY;
-            if sent.reported != Some(sent.end) && is_due {
+            // A caller may wait for a row that was merged into an earlier one, or for no row at all.
+            let is_awaited = || {
+                !self.confirmed_versions.lock().is_empty()
+                    && sent.reported <= Some(*self.source.last_awaited().borrow())
+            };
+            if sent.reported != Some(sent.end) && (is_due || is_awaited()) {
                 self.send_mark(sent).await?;
             }
             if sent.end >= end {
@@ -282,9 +285,6 @@ impl SendStream {
         let workflows = rows.chunk_by(|a, b| a.run.workflow_id == b.run.workflow_id);
         sent.is_busy = workflows.take(BUSY_WORKFLOWS).count() == BUSY_WORKFLOWS;
         let confirmed = self.confirmed_versions.lock().clone();
-        let last_confirmed =
-            (rows.iter()).rfind(|row| confirmed.contains_key(&row.run.namespace_id));
-        let last_confirmed = last_confirmed.map(|row| row.task_id);
         rows.retain(|row| sent.lane.carries(row) && self.is_for_client(row));
         let joins_batches = self.settings.get(&MULTIPLE_BATCHES) && !self.peer.is_temporal;
         if joins_batches {
@@ -334,20 +334,24 @@ impl SendStream {
             self.flush(sent, &mut batch).await?;
         }
         sent.end = next;
-        // A caller may wait for a row that was merged into an earlier one.
-        let last_awaited = last_confirmed.filter(|last| sent.reported <= Some(*last));
-        if last_awaited.is_some() {
-            self.send_mark(sent).await?;
-        }
         Ok(())
     }
 
-    /// Callers wait for a stream that carries confirmations, so it is batched only under load.
-    fn batch_interval(&self, sent: &Sent<'_>) -> Option<Duration> {
-        let interval = self.settings.get(&BATCH_INTERVAL);
-        match self.confirmed_versions.lock().is_empty() {
-            true => (!self.peer.is_temporal).then_some(interval),
-            false => sent.is_busy.then_some(interval),
+    /// Waits for more rows to share a message. A caller that waits for a confirmation ends that,
+    /// unless the stream is busy.
+    async fn gather(&self, sent: &Sent<'_>) {
+        if self.peer.is_temporal {
+            return;
+        }
+        let interval = self.batch_timer.wait(self.settings.get(&BATCH_INTERVAL));
+        if sent.is_busy || self.confirmed_versions.lock().is_empty() {
+            return interval.await;
+        }
+        let mut awaited = self.source.last_awaited();
+        tokio::select! {
+            biased;
+            _ = awaited.wait_for(|id| sent.end <= *id) => {}
+            () = interval => {}
         }
     }
 

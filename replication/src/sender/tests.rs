@@ -38,6 +38,7 @@ struct Queue {
     /// Clients leave no room for old rows.
     is_busy: watch::Sender<bool>,
     /// The cluster that a synchronous namespace waits for.
+    awaited: watch::Sender<TaskId>,
     standby: Mutex<Option<&'static str>>,
     /// The lock of the workflow "slow".
     workflow: tokio::sync::Mutex<()>,
@@ -52,6 +53,7 @@ impl Queue {
             aside: Mutex::default(),
             workflow: Default::default(),
             is_busy: watch::Sender::new(false),
+            awaited: watch::Sender::default(),
             standby: Mutex::default(),
             aside_is_down: watch::Sender::new(false),
         })
@@ -108,6 +110,14 @@ impl TaskSource for Queue {
         let mut is_busy = self.is_busy.subscribe();
         let _ = is_busy.wait_for(|is_busy| !is_busy).await;
         most
+    }
+
+    fn last_awaited(&self) -> watch::Receiver<TaskId> {
+        self.awaited.subscribe()
+    }
+
+    fn expected_list(&self, _: &ClusterName) -> Arc<crate::confirmed_list::Versions> {
+        Arc::default()
     }
 
     fn is_awaited(&self, cluster: &str) -> bool {
@@ -252,6 +262,7 @@ impl World {
             incarnation: "store-1".to_owned(),
             shard_count,
             is_temporal: false,
+            announced: Arc::default(),
         };
         let inbound = ReceiverStream::new(inbound);
         let messages = self.senders.open(KEY, peer, self.queue.clone(), inbound);

@@ -3,7 +3,7 @@
 //! Both travel in the run's state, beside its last batch. The receiver thus finds a gap, a fork or a
 //! diverged copy as it does for any other batch.
 
-use cluster_core::{MutableState, TaskKind};
+use cluster_core::{MutableState, TaskKind, task::BufferSpan};
 use cluster_shard::{QueuedTask, Shard};
 use proto_ids::EventId;
 use proto_replication::temporal::server::api::replication::v1::{
@@ -47,6 +47,18 @@ fn row_of_event(row: &QueuedTask, event_id: EventId) -> QueuedTask {
         digest: None,
     };
     row
+}
+
+/// Leaves only the buffered events of `span` in the message, so that each is sent once.
+pub(super) fn keep_buffered_events(task: &mut ReplicationTask, span: BufferSpan) {
+    let range = span.first as usize..span.first as usize + span.count.get() as usize;
+    if let Some(Attributes::HistoryTaskAttributes(history)) = &mut task.attributes
+        && let Some(buffered) = history.run_state.as_mut().and_then(|s| s.buffered.as_mut())
+        && let Some(events) = buffered.events.get(range)
+    {
+        buffered.events = events.to_vec();
+        buffered.omitted_count = span.first;
+    }
 }
 
 /// Removes the buffered events from a message to a peer that would ignore them.

@@ -33,18 +33,21 @@ impl AdminService for ReplicationHost {
         request: Request<Streaming<StreamWorkflowReplicationMessagesRequest>>,
     ) -> Result<Response<BoxStream<StreamWorkflowReplicationMessagesResponse>>, Status> {
         let key = StreamKey::from_headers(request.metadata())?;
-        let peer = self.peer(&key, request.metadata()).await?;
+        let mut peer = self.peer(&key, request.metadata()).await?;
         let shard = self.shard(key.server.shard.get()).await?;
         let own_id = self.deps.clusters.current().cluster_id.clone();
         if let Some(task_id) = last_task::received_from(request.metadata(), &own_id) {
             Box::pin(self.check_last_task(&shard, &peer, &own_id, task_id)).await?;
         }
-        let source = Arc::new(self.source(shard).towards(&peer));
+        let list = (self.confirmed_lists).get(&self.deps.clusters.current_name(), &peer.name);
+        peer.announced = list.versions.clone();
+        let source = Arc::new(self.source(shard).towards(&peer, &self.confirmed_lists));
         // The stream ends with its acknowledgements, which are read even while sending is blocked.
         let acks = futures::StreamExt::take_until(request.into_inner(), self.until_stale(&peer));
         let messages = self.senders.open(key, peer, source, acks);
         let mut response = Response::new(messages);
         last_task::add_sender_id(response.metadata_mut(), &own_id);
+        list.announce(response.metadata_mut());
         Ok(response)
     }
 

@@ -83,6 +83,7 @@ impl ReplicationHost {
             incarnation,
             shard_count: theirs,
             is_temporal: store_id.is_none(),
+            announced: Default::default(),
         })
     }
 

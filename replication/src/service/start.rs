@@ -68,6 +68,7 @@ impl ReplicationHost {
         let aside = UnsentRows::new(deps.dead_letters.clone(), own, deps.clock.clone());
         deps.tasks.count_restarts(&deps.metrics);
         let host = Arc::new(Self {
+            confirmed_lists: crate::confirmed_list::ConfirmedLists::new(deps.registry.clone()),
             deps,
             applier,
             senders,

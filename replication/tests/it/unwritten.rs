@@ -168,6 +168,70 @@ async fn a_standby_returns_the_buffered_signal_that_the_active_cluster_forgot() 
     }
 }
 
+/// Returns the tasks of three buffered signals, of which east has applied none.
+async fn with_unsent_signals() -> (World, Vec<ReplicationTask>) {
+    let world = World::of_this_release().await;
+    world.west.start("wf", RUN).await;
+    world.west.start_task("wf", RUN, 2).await;
+    world.west.signal("wf", RUN, "first").await;
+    deliver(&world.west, &world.east).await;
+    let before = Stream::all(&world.west, &world.east).await.len();
+    for name in ["second", "third", "fourth"] {
+        world.west.signal("wf", RUN, name).await;
+    }
+    let tasks = Stream::all(&world.west, &world.east)
+        .await
+        .split_off(before);
+    (world, tasks)
+}
+
+const ALL_SIGNALS: [&str; 4] = ["first", "second", "third", "fourth"];
+
+#[tokio::test]
+async fn each_buffered_event_is_sent_once() {
+    simulate();
+    let (world, tasks) = with_unsent_signals().await;
+    let mut sent = Vec::new();
+    for task in &tasks {
+        if let Some(Attributes::HistoryTaskAttributes(history)) = &task.attributes {
+            let state = history.run_state.as_ref().unwrap();
+            sent.push(signals(&state.buffered.as_ref().unwrap().events));
+        }
+        crate::forms::apply(&world, task).await.unwrap();
+    }
+    assert_eq!(sent, [["second"], ["third"], ["fourth"]]);
+
+    world.east.reload_shard("wf").await;
+    world.fail_over("east", 2);
+    take_over(&world.east).await;
+    world.east.reload_shard("wf").await;
+    assert_eq!(signals_of(&world.east, RUN).await, ALL_SIGNALS);
+    let unwritten = |run: &MutableState| run.unwritten_events().len();
+    assert_eq!(world.east.read("wf", RUN, unwritten).await, Some(0));
+}
+
+#[tokio::test]
+async fn a_standby_fetches_the_buffered_events_that_it_has_missed() {
+    simulate();
+    let (world, tasks) = with_unsent_signals().await;
+    crate::forms::apply(&world, &tasks[2]).await.unwrap();
+    world.fail_over("east", 2);
+    take_over(&world.east).await;
+    assert_eq!(signals_of(&world.east, RUN).await, ALL_SIGNALS);
+}
+
+#[tokio::test]
+async fn a_standby_fetches_the_history_that_missed_buffered_events_have_become() {
+    simulate();
+    let (world, tasks) = with_unsent_signals().await;
+    world.west.complete_task("wf", RUN, 3, Vec::new()).await;
+    crate::forms::apply(&world, &tasks[2]).await.unwrap();
+    assert_eq!(signals_of(&world.east, RUN).await, ALL_SIGNALS);
+    world.east.reload_shard("wf").await;
+    let unwritten = |run: &MutableState| run.unwritten_events().len();
+    assert_eq!(world.east.read("wf", RUN, unwritten).await, Some(0));
+}
+
 #[tokio::test]
 async fn temporal_gets_no_task_for_a_buffered_signal() {
     simulate();

@@ -36,7 +36,7 @@ pub(crate) use self::{
     state::Earlier,
 };
 pub use self::{
-    delivery::{ResendActivity, WithdrawActivityStart},
+    delivery::WithdrawActivityStart,
     operate::{PauseActivity, ResetActivity, Selection, UnpauseActivity},
     options::{OptionsChange, UpdateActivityOptions, is_same_priority},
     request::{

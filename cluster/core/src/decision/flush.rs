@@ -1,5 +1,7 @@
 //! Buffered events become history.
 
+use proto_messages::temporal::api::history::v1::HistoryEvent;
+
 use super::Decision;
 use crate::{
     apply::Placing,
@@ -13,11 +15,15 @@ impl Decision<'_> {
         if self.ms.buffered.is_empty() {
             return false;
         }
+        let buffered = std::mem::take(&mut self.ms.buffered);
+        for row in buffered.rows() {
+            self.touch(buffer::item_key(row));
+        }
         let mut placing = Placing {
             started: Vec::new(),
             applied: &mut self.applied,
         };
-        for mut event in self.ms.buffered.drain(component::is_result) {
+        for mut event in buffered.into_history_order(component::is_result) {
             event.event_id = self.ms.execution_info.next_event_id.get();
             // Events keep the moment they arrived, but a batch has one version.
             event.version = self.version.get();
@@ -28,7 +34,13 @@ impl Decision<'_> {
             self.ms.advance(&event, self.ctx.limits);
             self.events.push(event);
         }
-        self.touch(buffer::item_key());
         true
+    }
+
+    /// Removes a buffered event that will not be part of history.
+    pub(crate) fn take_back_buffered(&mut self, index: usize) -> HistoryEvent {
+        let (event, row) = self.ms.buffered.take_back(index);
+        self.touch(buffer::item_key(row));
+        event
     }
 }

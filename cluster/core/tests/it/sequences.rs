@@ -385,6 +385,36 @@ fn too_many_buffered_events_cost_the_task() {
 }
 
 #[test]
+fn a_buffered_event_is_stored_once_beside_those_of_an_earlier_release() {
+    use cluster_core::component::buffer::BufferLayout;
+    let rows = |run: &Run| {
+        let all = cluster_core::Delta {
+            replaced: true,
+            ..Default::default()
+        };
+        let rows = run.ms.encode_items(&all).into_iter();
+        Vec::from_iter(rows.filter(|row| row.kind == 7))
+    };
+    let mut run = Run::new();
+    run.limits.buffer_layout = BufferLayout::SharedRow;
+    run.poll().signal("first").signal("second");
+    let shared = rows(&run);
+    assert_eq!(Vec::from_iter(shared.iter().map(|row| &*row.id)), [""]);
+
+    run.limits.buffer_layout = BufferLayout::RowPerEvent;
+    for nth in 0..12 {
+        let before = rows(&run);
+        run.signal(&nth.to_string());
+        let after = rows(&run);
+        assert_eq!(after.len(), before.len() + 1);
+        assert!(before.iter().all(|row| after.contains(row)));
+    }
+    run.check_stored();
+    run.complete(vec![]);
+    assert_eq!(rows(&run), []);
+}
+
+#[test]
 fn a_timer_cancelled_after_it_fired_into_the_buffer() {
     let mut run = Run::new();
     run.poll()

@@ -85,6 +85,7 @@ fn checked(
         namespace_id: call.namespace_id(),
         request: Some(poll),
         poller_id: call.poller_id.clone(),
+        is_distant: cluster_rpc::gateway::is_distant(&call.headers),
         ..Default::default()
     };
     Ok((request, registration))

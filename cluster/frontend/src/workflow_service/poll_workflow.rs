@@ -100,6 +100,7 @@ fn checked(
         needs_eviction: versions::needs_eviction(&call.headers)
             && !host.has_level_1_peer(&call.namespace),
         poller_id: call.poller_id.clone(),
+        is_distant: cluster_rpc::gateway::is_distant(&call.headers),
         ..Default::default()
     };
     Ok((request, registration))

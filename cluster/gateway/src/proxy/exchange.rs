@@ -66,7 +66,13 @@ impl Proxy {
         let (incoming, memory) = loop {
             let attempts = &self.metrics.attempts;
             attempts.with_label_values(&[&*frontend.listed]).inc();
-            let request = || call.request(frontend, limit);
+            let request = || {
+                let mut request = call.request(frontend, limit);
+                if call.kind == Kind::TaskPoll && self.routes.borrow().is_distant(frontend) {
+                    cluster_rpc::gateway::mark_distant(request.headers_mut());
+                }
+                request
+            };
             let incoming = attempt::send(&self.channels, &frontend.address, request).await?;
             let bytes = incoming.bytes();
             reserved.take_if(|memory| !memory.has_room_for(bytes));

@@ -1,6 +1,6 @@
 //! A frontend, and its last report. Pure.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, sync::Arc, time::Duration};
 
 use cluster_rpc::channel::Address;
 use proto_failover::meridian::gateway::v1::{ClusterRoutes, NamespaceRoute};
@@ -15,6 +15,8 @@ pub(crate) struct Frontend {
     pub contact: Contact,
     pub report: Option<Arc<Report>>,
     pub(super) load: Arc<Load>,
+    /// The shortest one that was measured. Longer ones include queueing.
+    pub(super) round_trip: Option<Duration>,
 }
 
 /// The result of the last request for a frontend's routes.
@@ -72,6 +74,7 @@ impl Frontend {
             contact: Contact::Pending,
             report: None,
             load: Arc::default(),
+            round_trip: None,
         }
     }
 }

@@ -233,3 +233,19 @@ fn another_pairs_cluster_of_the_same_name_does_not_stop_a_standby() {
     }
     assert_eq!(route(&routes), "through east1");
 }
+
+#[test]
+fn a_cluster_is_distant_if_another_one_is_clearly_nearer() {
+    let mut routes = listing(&NAMES);
+    report(&mut routes, "west", "up a west 1");
+    report(&mut routes, "east", "up a west 1");
+    let west = routes.target(&Subject::Name("orders".into())).unwrap();
+    let mut is_distant_after = |frontend, millis| {
+        routes.record_round_trip(&address(frontend), std::time::Duration::from_millis(millis));
+        routes.is_distant(&west)
+    };
+    assert!(!is_distant_after("west", 40));
+    assert!(is_distant_after("east", 1));
+    assert!(is_distant_after("east", 90));
+    assert!(!is_distant_after("west", 3));
+}

@@ -125,8 +125,8 @@ pub async fn schedule_first_workflow_task(
     request: ScheduleFirstWorkflowTaskRequest,
 ) -> Result<Empty, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
-    engine
-        .apply_request(&key, ScheduleFirstWorkflowTask.into())
-        .await?;
+    let shard = engine.shard_of(&key).await?.ahead_by_workflow_task(&key);
+    let scheduled = change::apply_request(&shard, &key, ScheduleFirstWorkflowTask.into());
+    scheduled.await.map_err(|e| error::status(e.into(), &key))?;
     Ok(Empty {})
 }

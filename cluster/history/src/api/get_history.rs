@@ -62,12 +62,19 @@ pub async fn get_history(
     if let Some(page_token) = &page_token {
         key.run_id = page_token.run_id.as_str().into();
     }
+    let wants_close = api_request.history_event_filter_type() == HistoryEventFilterType::CloseEvent;
+    // A caller that waits for the result receives no other event, so a started event need not be stored for it.
+    let shard = if wants_close && api_request.wait_new_event {
+        shard.ahead_by_workflow_task(&key)
+    } else {
+        shard
+    };
     let reader = Reader {
         shard: &shard,
         wait_until: api_request.wait_new_event.then_some(until),
         with_transient: request.with_transient_events && !api_request.wait_new_event,
     };
-    if api_request.history_event_filter_type() == HistoryEventFilterType::CloseEvent {
+    if wants_close {
         return reader.close_event(&key).await;
     }
     reader

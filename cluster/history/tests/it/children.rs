@@ -354,6 +354,47 @@ async fn an_orphan_does_not_begin_while_its_parent_is_about_to_start_a_child_of_
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_child_whose_start_was_lost_in_a_failover_follows_its_parents_close_policy() {
+    let world = World::in_paused_time().await;
+    let parent = world.start("parent").await;
+    let task = world.poll().await;
+    let request = CompleteWorkflowTask {
+        scheduled_event_id: (task.started_event_id - 1).into(),
+        started_event_id: task.started_event_id.into(),
+        attempt: 1,
+        request: Box::new(completion(&task, vec![start_child("child")])),
+        queries_pending: false,
+        cache_epoch: Default::default(),
+    };
+    let key = RunKey::new(NS, "parent", parent.as_str());
+    let shard = world
+        .shards
+        .for_workflow(&key.namespace_id, &key.workflow_id);
+    let shard = shard.await.unwrap();
+    // A standby keeps these tasks until it takes over.
+    let initiated = shard.update(&key, |run, ctx| {
+        let mut transition = run.handle(request, ctx)?;
+        let tasks = std::mem::take(&mut transition.tasks);
+        Ok((transition, tasks))
+    });
+    let kept = initiated.await.unwrap().value;
+    let child = orphan_of(&world, &parent, "child").await;
+
+    world.fail_over("here", 11);
+    terminate(&world, "parent").await;
+    let resumed = shard.update(&key, |_, _| {
+        let transition = cluster_core::Transition {
+            tasks: kept,
+            ..Default::default()
+        };
+        Ok((transition, ()))
+    });
+    resumed.await.unwrap();
+    let ended = world.close_event("child", &child).await;
+    assert_eq!(ended.event_type(), E::WorkflowExecutionTerminated);
+}
+
 /// One of a parent and its child ends just before the link is cut for longer than the retention. Returns the other's events
 /// after the failover.
 async fn after_a_long_cut(ends: &str, other: &str) -> Vec<E> {

@@ -21,7 +21,7 @@ fn each_fairness_key_has_a_rate_scaled_by_its_weight() {
         .limit(Some(1.0), [("big".to_owned(), 10.0)].into());
     for task in ["big", "big", "small", "small"] {
         m.add_task(3, task, limited);
-        m.add_poller(());
+        m.add_poller_by((), |_| ());
     }
     assert_eq!(m.step(T0, limited), Step::Pair((), "big"));
     assert_eq!(m.step(T0, limited), Step::Pair((), "small"));
@@ -44,7 +44,7 @@ fn a_dispatch_does_not_pass_the_tasks_of_rate_limited_keys() {
     m.pace.lock().keys.limit(Some(1.0), Default::default());
     for task in ["a", "b"].repeat(500) {
         m.add_task(3, task, limited);
-        m.add_poller(());
+        m.add_poller_by((), |_| ());
     }
     let visits = std::cell::Cell::new(0);
     for second in 1..=100 {
@@ -69,7 +69,7 @@ fn order_is_priority_then_arrival_and_returned_tasks_go_first() {
     }
     m.return_task(3, "returned", limited);
     for poller in 0..5 {
-        m.add_poller(poller);
+        m.add_poller_by(poller, |_| ());
     }
     let mut served = Vec::new();
     while let Step::Pair(p, t) = m.step(T0, limited) {
@@ -91,7 +91,7 @@ fn fairness_keys_take_turns_by_their_weights() {
         .limit(None, [("b".to_owned(), 2.0)].into());
     for task in ["a", "a", "a", "a", "b", "b", "b", "b"] {
         m.add_task(3, task, limited);
-        m.add_poller(());
+        m.add_poller_by((), |_| ());
     }
     let go = |m: &mut Matcher<(), &'static str>, tasks: usize| {
         let mut served = String::new();
@@ -106,7 +106,7 @@ fn fairness_keys_take_turns_by_their_weights() {
     // Who comes now does not wait for those who have a backlog, and gets nothing for the time before.
     for task in ["c", "c", "c"] {
         m.add_task(3, task, limited);
-        m.add_poller(());
+        m.add_poller_by((), |_| ());
     }
     assert_eq!(go(&mut m, 6), "cbacac");
 }
@@ -118,7 +118,7 @@ fn a_rate_spaces_tasks_but_not_queries() {
     m.add_task(3, "first", limited);
     m.add_task(3, "second", limited);
     for poller in 0..3 {
-        m.add_poller(poller);
+        m.add_poller_by(poller, |_| ());
     }
     assert_eq!(m.step(T0, limited), Step::Pair(0, "first"));
     let due = Timestamp::from_millis(1_100);
@@ -136,7 +136,7 @@ fn the_tighter_of_two_rates_counts_and_is_active_once_it_is_reached() {
         m.pace.lock().keys.limit(Some(of_key), Default::default());
         for _ in 0..2 {
             m.add_task(3, "a", limited);
-            m.add_poller(());
+            m.add_poller_by((), |_| ());
         }
         assert_eq!(m.step(T0, limited), Step::Pair((), "a"));
         assert!(!m.holds_back(T0));
@@ -158,7 +158,7 @@ fn versions_share_a_rate_and_take_turns() {
         m.limit(Some(10.0));
         for _ in 0..9 {
             m.add_task(3, task, limited);
-            m.add_poller(());
+            m.add_poller_by((), |_| ());
         }
         m
     });
@@ -176,8 +176,8 @@ fn versions_share_a_rate_and_take_turns() {
 #[test]
 fn a_poller_that_left_is_not_served() {
     let mut m = Matcher::default();
-    let left = m.add_poller("left");
-    m.add_poller("stays");
+    let left = m.add_poller_by("left", |_| ());
+    m.add_poller_by("stays", |_| ());
     assert_eq!(m.remove_poller(left), Some("left"));
     m.add_task(3, (), |()| Terms::Free);
     assert_eq!(m.step(T0, |()| Terms::Free), Step::Pair("stays", ()));
@@ -192,7 +192,7 @@ fn late_timers_do_not_lower_a_rate_and_idle_time_earns_no_burst() {
         m.pace.lock().keys.limit(of_key, Default::default());
         for _ in 0..500 {
             m.add_task(3, "a", limited);
-            m.add_poller(());
+            m.add_poller_by((), |_| ());
         }
         let mut dispatch_at = |millis| {
             let mut count = 0;

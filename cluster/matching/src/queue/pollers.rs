@@ -26,6 +26,8 @@ pub(crate) struct Worker<'a> {
     pub(crate) identity: &'a str,
     pub(crate) deployment: Option<&'a WorkerDeploymentOptions>,
     pub(crate) capabilities: Option<&'a WorkerVersionCapabilities>,
+    /// Whether it is in another region.
+    pub(crate) is_distant: bool,
 }
 
 impl<'a> From<&'a str> for Worker<'a> {

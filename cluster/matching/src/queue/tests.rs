@@ -98,6 +98,22 @@ fn a_sticky_queue_takes_no_more_than_its_limit() {
 
 /// Tasks that wait ask for more polls, and a poll that waited for less; a task that was taken at once, for nothing.
 #[tokio::test]
+async fn a_distant_poll_gets_a_task_only_if_no_near_poll_waits() {
+    let queue = queue_at(ManualClock::new(1_000_000_000), false);
+    let distant = Worker {
+        is_distant: true,
+        ..Worker::from("distant")
+    };
+    let (_, mut distant) = queue.poll("", "", distant, None);
+    let (_, mut near) = queue.poll("", "", "near", None);
+    queue.offer_volatile(volatile());
+    near.try_recv().unwrap().done();
+    assert!(distant.try_recv().is_err());
+    queue.offer_volatile(volatile());
+    distant.try_recv().unwrap().done();
+}
+
+#[tokio::test]
 async fn a_poll_learns_whether_more_or_fewer_are_needed() {
     let clock = ManualClock::new(1_000_000_000);
     let queue = queue_at(clock.clone(), false);

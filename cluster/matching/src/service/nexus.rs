@@ -129,6 +129,7 @@ impl MatchingService {
                 identity: &public.identity,
                 deployment: public.deployment_options.as_ref(),
                 capabilities: public.worker_version_capabilities.as_ref(),
+                is_distant: false,
             },
             limit: None,
             until,

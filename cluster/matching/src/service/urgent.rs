@@ -33,6 +33,7 @@ impl MatchingService {
             }),
             before_priority,
             needs_eviction: request.needs_eviction,
+            is_distant: request.is_distant,
             ..Default::default()
         });
         request.set_timeout(RETURN_BUDGET);

@@ -13,9 +13,17 @@ const BUDGET_MIN: usize = 256 * MIB;
 /// cgroup v1 reports "no limit" as a number above this.
 const UNLIMITED: u64 = 1 << 62;
 
-/// The budget in bytes, if there is one.
+/// The memory that a process sizes itself for.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct MemoryBudget(Option<usize>);
+pub(super) enum MemoryBudget {
+    /// The configured budget, or the container's limit, in bytes.
+    Limited(usize),
+    /// The process shares a machine with this many bytes.
+    Shared(usize),
+    /// Every size is the default.
+    #[default]
+    Unknown,
+}
 
 impl MemoryBudget {
     /// Takes the configured budget, or else the container's limit, and logs the resulting sizes.
@@ -33,11 +41,14 @@ impl MemoryBudget {
                 "the memory budget is below the minimum; using the sizes for the minimum"
             );
         }
-        let budget = Self(bytes.map(|bytes| bytes.max(BUDGET_MIN)));
+        let budget = match bytes {
+            Some(bytes) => Self::Limited(bytes.max(BUDGET_MIN)),
+            None => machine_bytes(Path::new("/")).map_or(Self::Unknown, Self::Shared),
+        };
         let shards = budget.shards(ShardsOptions::default());
         tracing::info!(
             source = bytes.map(|_| source),
-            budget_mib = budget.0.map(|bytes| bytes / MIB),
+            budget_mib = bytes.map(|bytes| bytes.max(BUDGET_MIN) / MIB),
             run_cache_mib = shards.cache_bytes / MIB,
             event_cache_mib = shards.event_cache_bytes / MIB,
             commit_queue_mib = shards.lane_capacity_bytes / MIB,
@@ -53,10 +64,8 @@ impl MemoryBudget {
     /// different runs more often than transfer tasks do.
     pub(super) fn shards(self, options: ShardsOptions) -> ShardsOptions {
         ShardsOptions {
-            cache_bytes: self.0.map_or(options.cache_bytes, |budget| budget / 8),
-            event_cache_bytes: self
-                .0
-                .map_or(options.event_cache_bytes, |budget| budget / 32),
+            cache_bytes: self.cache(8, options.cache_bytes),
+            event_cache_bytes: self.cache(32, options.event_cache_bytes),
             lane_capacity_bytes: self.share(16 * options.lanes.max(1), options.lane_capacity_bytes),
             transfer_workers: self.share(4 * MIB, options.transfer_workers),
             timer_workers: self.share(16 * MIB, options.timer_workers),
@@ -82,9 +91,30 @@ impl MemoryBudget {
     }
 
     fn share(self, divisor: usize, default: usize) -> usize {
-        self.0
-            .map_or(default, |budget| default.min(budget / divisor))
+        match self {
+            Self::Limited(budget) => default.min(budget / divisor),
+            Self::Shared(_) | Self::Unknown => default,
+        }
     }
+
+    fn cache(self, divisor: usize, default: usize) -> usize {
+        match self {
+            Self::Limited(budget) => budget / divisor,
+            // The database and other processes may run there too, so a quarter counts as the budget.
+            Self::Shared(machine) => default.max(machine / 4 / divisor),
+            Self::Unknown => default,
+        }
+    }
+}
+
+/// Returns the machine's memory, on Linux.
+fn machine_bytes(root: &Path) -> Option<usize> {
+    let text = std::fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let total = text
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: usize = total.strip_suffix("kB")?.trim().parse().ok()?;
+    kib.checked_mul(1 << 10)
 }
 
 /// Returns the lowest memory limit of this process's cgroup and its ancestors, for cgroup v1 or v2.
@@ -150,6 +180,16 @@ mod tests {
     }
 
     #[test]
+    fn the_machines_memory_is_read_in_bytes() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("proc")).unwrap();
+        assert_eq!(machine_bytes(root.path()), None);
+        let text = "MemTotal:       2048 kB\nMemFree:        1024 kB\n";
+        std::fs::write(root.path().join("proc/meminfo"), text).unwrap();
+        assert_eq!(machine_bytes(root.path()), Some(2 * MIB));
+    }
+
+    #[test]
     fn a_small_budget_has_fewer_task_workers() {
         let workers = |mib| {
             let shards = MemoryBudget::detect(Some(mib)).shards(ShardsOptions::default());
@@ -179,6 +219,11 @@ mod tests {
         };
         let defaults = [128, 32, 64, 1024, 4096];
         assert_eq!(sizes(MemoryBudget::default()), defaults);
+        assert_eq!(sizes(MemoryBudget::Shared(1024 * MIB)), defaults);
+        assert_eq!(
+            sizes(MemoryBudget::Shared(65_536 * MIB)),
+            [2048, 512, 64, 1024, 4096]
+        );
         assert_eq!(
             sizes(MemoryBudget::detect(Some(65_536))),
             [8192, 2048, 64, 1024, 4096]

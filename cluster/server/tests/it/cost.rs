@@ -176,6 +176,23 @@ async fn a_workflow_with_one_activity() {
 }
 
 #[tokio::test]
+async fn a_synchronous_workflow_needs_no_further_write() {
+    simulate();
+    let west = start_with_worker("west", |_| ()).await;
+    let east = start_with_worker("east", |_| ()).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    crate::failovers::expect(&west, 0, "namespace update --durability sync").await;
+    sleep(Duration::from_secs(10)).await;
+
+    run_workflow(&west, "a", Duration::from_millis(50)).await;
+    sleep(SETTLED).await;
+
+    assert_eq!([&west, &east].map(|it| cost(it).transactions), [4, 4]);
+}
+
+#[tokio::test]
 async fn a_busy_standby_stores_a_short_workflow_once() {
     simulate();
     let folder = tempfile::tempdir().unwrap();

@@ -23,6 +23,7 @@ use super::{
     write::{Progress, QueueWrite, Write},
 };
 use crate::{
+    compressed_rows::RowCompressor,
     host::{Host, MISSING_COMMIT, ROLLED_BACK},
     large_batch, small_batches,
 };
@@ -44,6 +45,7 @@ pub(crate) struct Driver<S: Owner> {
     pauses: retry::Pauses,
     /// How long the last round took: what a write has to wait even when the lane keeps up.
     round: Duration,
+    compressor: RowCompressor,
 }
 
 impl<S: Owner + Followers> Driver<S> {
@@ -55,6 +57,7 @@ impl<S: Owner + Followers> Driver<S> {
             unresolved: Unresolved::default(),
             pauses: PAUSES.pauses(),
             round: Duration::ZERO,
+            compressor: RowCompressor::default(),
         }
     }
 
@@ -108,7 +111,7 @@ impl<S: Owner + Followers> Driver<S> {
     }
 
     /// Turns event batches into rows. A host below the format level would replicate each row as a batch.
-    fn arrange_history(&self, batch: &mut CommitBatch) {
+    fn arrange_history(&mut self, batch: &mut CommitBatch) {
         let level = self.host.deps.clusters.format_level();
         for update in &mut batch.updates {
             if 1 < update.history.len() && FormatLevel::V6 <= level {
@@ -117,6 +120,11 @@ impl<S: Owner + Followers> Driver<S> {
             if update.history.iter().any(large_batch::is_large) && FormatLevel::V5 <= level {
                 let nodes = std::mem::take(&mut update.history).into_iter();
                 update.history = nodes.flat_map(large_batch::split).collect();
+            }
+            if FormatLevel::V7 <= level {
+                for row in &mut update.history {
+                    self.compressor.compress(row);
+                }
             }
         }
     }

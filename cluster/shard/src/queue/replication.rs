@@ -125,7 +125,8 @@ impl Shard {
         if known.is_none_or(|reader| reader.needs_resync) {
             return;
         }
-        let resumed = state.confirmations.confirm(reader, confirmation);
+        let resumed =
+            (state.confirmations).confirm(reader, confirmation, Instant::now().into_std());
         let is_over = |waiter: &mut Waiter| {
             waiter.release.is_closed() || state.confirmations.has(&waiter.awaited)
         };
@@ -137,6 +138,11 @@ impl Shard {
         if !resumed.is_empty() {
             self.wake_namespaces(|id| resumed.contains(id));
         }
+    }
+
+    /// The highest id for which a caller may wait for a confirmation. It need not name a task.
+    pub fn replication_awaited(&self) -> watch::Receiver<TaskId> {
+        self.0.queues.awaited()
     }
 
     /// A comparison that began at `since` found that a cluster lacks nothing of a namespace. Once that is so of all `needed`, it counts no

@@ -1,8 +1,11 @@
 //! Tasks as outbox and timer rows hold them.
 
 use bytes::Bytes;
+use std::num::NonZeroU32;
+
 use cluster_core::{
     BranchDigest, Task, TaskKind,
+    task::BufferSpan,
     task::{NexusCall, Timeout},
 };
 use cluster_shard_state::{QueuedTask, RunCount, StoredChange};
@@ -170,7 +173,18 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
         TaskKind::SyncActivity { scheduled_event_id } => (18, *scheduled_event_id, 0),
         TaskKind::SyncWorkflowState => (19, none, 0),
         TaskKind::ReplicateDelete => (20, none, 0),
-        TaskKind::SyncUnwrittenRequests { last_event_id } => (30, *last_event_id, 0),
+        TaskKind::SyncUnwrittenRequests {
+            last_event_id,
+            added,
+        } => {
+            // A host below format level 7 ignores these two fields, and sends the whole buffer.
+            to.stamp = added.map_or(0, |span| span.count.get().cast_signed());
+            (
+                30,
+                *last_event_id,
+                added.map_or(0, |span| span.first.into()),
+            )
+        }
         TaskKind::InheritDeletion => (31, none, 0),
         TaskKind::WorkerCheck {
             scheduled_event_id,
@@ -305,6 +319,9 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
         },
         30 => TaskKind::SyncUnwrittenRequests {
             last_event_id: event,
+            added: (u32::try_from(t.number).ok())
+                .zip(NonZeroU32::new(t.stamp.cast_unsigned()))
+                .map(|(first, count)| BufferSpan { first, count }),
         },
         31 => TaskKind::InheritDeletion,
         32 => TaskKind::WorkerCheck {

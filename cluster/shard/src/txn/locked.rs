@@ -99,6 +99,11 @@ impl Locked {
         Pending::new(value, self.cached.last.clone())
     }
 
+    /// The loaded run at a place that [`Self::find_meant`] has returned.
+    pub(crate) fn run_at(&self, at: usize) -> &Slot {
+        &self.cached.runs[at]
+    }
+
     /// The shard, and since when the lock is held.
     pub(super) fn stopwatch(&self) -> (Shard, Instant) {
         (self.shard.clone(), self.since)

@@ -209,13 +209,8 @@ impl Txn {
             limit: 1,
             direction: Direction::Forward,
         };
-        let Some(node) = shard
-            .0
-            .host
-            .deps
-            .store
-            .history
-            .history_read(range)
+        let store = &*shard.0.host.deps.store.history;
+        let Some(node) = crate::compressed_rows::read_history_rows(store, range)
             .await?
             .pop()
         else {

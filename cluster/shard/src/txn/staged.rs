@@ -3,7 +3,10 @@
 use cluster_core::{BranchToken, Delta, Durability, EventBatch, MutableState, Task, TaskKind};
 use cluster_shard_state::Rescheduled;
 use proto_ids::RunId;
-use proto_messages::{Wire, temporal::api::history::v1::History};
+use proto_messages::{
+    Wire,
+    temporal::api::{enums::v1::EventType, history::v1::History},
+};
 use schema_store::execution::{BranchRecord, HistoryNode};
 
 /// The change of the workflow id's current pointer.
@@ -26,6 +29,8 @@ pub(super) struct Staged {
     pub(super) overwrites: bool,
     pub(super) delta: Delta,
     pub(super) nodes: Vec<HistoryNode>,
+    /// How many of the nodes only schedule or start a workflow task.
+    pub(super) workflow_task_nodes: usize,
     pub(super) branches: Vec<BranchRecord>,
     pub(super) tasks: Vec<Task>,
     pub(super) rescheduled: Vec<Rescheduled>,
@@ -39,6 +44,13 @@ impl Staged {
         let is_written = !self.nodes.is_empty() || !self.branches.is_empty() || self.delete;
         let is_current = self.current != CurrentChange::Keep;
         !self.rescheduled.is_empty() && self.tasks.is_empty() && !is_written && !is_current
+    }
+
+    /// Whether its only events, if any, schedule or start a workflow task of an existing run.
+    pub(super) fn only_begins_workflow_task(&self) -> bool {
+        self.nodes.len() == self.workflow_task_nodes
+            && self.current == CurrentChange::Keep
+            && !self.delete
     }
 
     /// Takes back the tasks of what has ended in `run`: each would be stored, and load the run only to find nothing to do.
@@ -92,4 +104,14 @@ pub(super) fn node_of(branch: &BranchToken, batch: EventBatch) -> HistoryNode {
         }
         .to_wire(),
     }
+}
+
+/// Whether the batch only schedules or starts a workflow task.
+pub(super) fn begins_workflow_task(batch: &EventBatch) -> bool {
+    batch.events.iter().all(|event| {
+        matches!(
+            event.event_type(),
+            EventType::WorkflowTaskScheduled | EventType::WorkflowTaskStarted
+        )
+    })
 }

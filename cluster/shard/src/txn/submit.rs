@@ -45,12 +45,14 @@ impl Txn {
                 // What has to go out at once cannot wait for a later write. (Other clusters can.)
                 && s.tasks.iter().all(|t| t.kind.category() != Category::Transfer)
         };
-        // A standby can confirm only what is stored. Even if this caller does not wait for it, every
-        // reader of the history does, so events are never written behind.
+        // A standby can confirm only what is stored.
         let needs_confirmation = || {
             self.namespace.confirming_standby().is_some()
-                && (self.locked.shard.confirmation_gate().reveals == Reveals::Confirmed
-                    || staged.iter().any(|s| !s.nodes.is_empty()))
+                && match self.locked.shard.confirmation_gate().reveals {
+                    Reveals::Confirmed => true,
+                    Reveals::WorkflowTask => !staged.iter().all(Staged::only_begins_workflow_task),
+                    Reveals::Unconfirmed => staged.iter().any(|s| !s.nodes.is_empty()),
+                }
         };
         if staged.iter().all(in_memory) && !needs_confirmation() {
             // It will be written without asking again, so it is asked now.
@@ -69,6 +71,25 @@ impl Txn {
         }
         self.attach(pointer, &mut runs);
         self.hand_over(runs)
+    }
+
+    /// Returns the last replication task that the caller must wait for, if it need not wait for its
+    /// own write. Call this before [`Self::submit`].
+    pub(super) fn last_task_before_workflow_task(&self) -> Option<TaskId> {
+        let (shard, cached) = (&self.locked.shard, &self.locked.cached);
+        if shard.confirmation_gate().reveals != Reveals::WorkflowTask
+            || !self.staged.iter().all(Staged::only_begins_workflow_task)
+        {
+            return None;
+        }
+        // The tasks of a write in flight have no ids yet.
+        let is_committed = cached.last.as_ref().is_none_or(|ticket| ticket.is_done());
+        cached.before_workflow_task.or_else(|| {
+            let (key, mut state) = (&self.locked.entry.key, shard.0.queues.state.lock());
+            let end = state.end();
+            let last = (state.confirmations).last_task(&key.namespace_id, &key.workflow_id, end);
+            is_committed.then_some(last)
+        })
     }
 
     /// Tasks of state that is never stored: they go to their queues at once, and are gone with this process.
@@ -317,6 +338,7 @@ impl Txn {
         self.admit_still(&frozen)?;
         let ticket = Arc::new(Ticket::default());
         self.locked.cached.last = Some(ticket.clone());
+        self.locked.cached.before_workflow_task = None;
         for run in &runs {
             if matches!(run.row, RowWrite::Delete) {
                 let gone = (run.key.run_id.clone(), ticket.clone());

@@ -3,7 +3,7 @@
 //! Nothing here is stored. A new owner assumes that every workflow was written last, so it reveals
 //! nothing until the standby has confirmed the end of the queue.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use proto_ids::{FailoverVersion, NamespaceId, ShardId, TaskId, WorkflowId};
 
@@ -41,7 +41,8 @@ pub struct Confirmations {
     /// For each slot, an upper bound on the replication tasks of its workflows. Empty until the
     /// first call of [`Self::last_task`].
     last_tasks: Vec<TaskId>,
-    readers: BTreeMap<String, Confirmation>,
+    /// The latest confirmation of each reader, and when it arrived.
+    readers: BTreeMap<String, (Confirmation, Instant)>,
     /// The confirmations that did not arrive in time, and have not arrived since.
     overdue: BTreeMap<NamespaceId, Awaited>,
 }
@@ -78,18 +79,28 @@ impl Confirmations {
     }
 
     /// Replaces a reader's confirmation. Returns the namespaces that are no longer stalled.
-    pub fn confirm(&mut self, reader: &str, confirmation: Confirmation) -> Vec<NamespaceId> {
+    pub fn confirm(
+        &mut self,
+        reader: &str,
+        confirmation: Confirmation,
+        now: Instant,
+    ) -> Vec<NamespaceId> {
         let has_arrived = |_: &NamespaceId, awaited: &mut Awaited| {
             awaited.reader == reader && confirmation.covers(awaited)
         };
         let resumed = Vec::from_iter(self.overdue.extract_if(.., has_arrived).map(|(id, _)| id));
-        self.readers.insert(reader.to_owned(), confirmation);
+        self.readers.insert(reader.to_owned(), (confirmation, now));
         resumed
     }
 
     /// Whether the confirmation has arrived.
     pub fn has(&self, awaited: &Awaited) -> bool {
-        (self.readers.get(&awaited.reader)).is_some_and(|found| found.covers(awaited))
+        (self.readers.get(&awaited.reader)).is_some_and(|(found, _)| found.covers(awaited))
+    }
+
+    /// Returns when the reader's latest confirmation arrived.
+    pub fn last_arrival(&self, reader: &str) -> Option<Instant> {
+        self.readers.get(reader).map(|(_, arrived)| *arrived)
     }
 
     /// Stalls the namespace until this overdue confirmation arrives.
@@ -121,6 +132,11 @@ fn slot(namespace_id: &NamespaceId, workflow_id: &WorkflowId) -> usize {
 mod tests {
     use super::*;
 
+    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+    fn now() -> Instant {
+        Instant::now()
+    }
+
     fn awaited(namespace: &str, version: i64, task: i64) -> Awaited {
         Awaited {
             reader: "east/1".to_owned(),
@@ -142,8 +158,8 @@ mod tests {
     #[test]
     fn a_confirmation_covers_one_version_up_to_the_first_gap_of_each_namespace() {
         let mut all = Confirmations::default();
-        all.confirm("east/1", confirmation(9));
-        all.confirm("north/1", confirmation(99));
+        all.confirm("east/1", confirmation(9), now());
+        all.confirm("north/1", confirmation(99), now());
         for (namespace, version, task, expected) in [
             ("a", 1, 4, true),
             ("a", 1, 5, false),
@@ -177,11 +193,11 @@ mod tests {
     fn a_stall_ends_with_its_confirmation_or_with_another_standby() {
         let (mut all, id) = (Confirmations::default(), NamespaceId::new("b"));
         all.stall(awaited("b", 1, 9));
-        assert_eq!(all.confirm("east/1", confirmation(9)), []);
+        assert_eq!(all.confirm("east/1", confirmation(9), now()), []);
         assert!(all.is_stalled(&id, 1.into(), "east"));
         assert!(!all.is_stalled(&id, 1.into(), "north") && !all.is_stalled(&id, 11.into(), "east"));
         assert_eq!(
-            all.confirm("east/1", confirmation(10)),
+            all.confirm("east/1", confirmation(10), now()),
             std::slice::from_ref(&id)
         );
         assert!(!all.is_stalled(&id, 1.into(), "east"));

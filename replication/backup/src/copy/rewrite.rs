@@ -45,6 +45,7 @@ impl Rewrite<'_> {
             last_event_id: next.unwrap_or(record.first_event_id) - 1,
             last_event_version: 0,
             events: cut.buffered,
+            omitted_count: 0,
         });
         let batches = cut.kept.into_iter().map(|batch| History {
             events: batch.events,

@@ -91,6 +91,7 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
             last_version: state.receipts_version.into(),
         },
         buffered: state.buffered.as_ref().map(buffered_from_wire),
+        buffer_layout: Default::default(),
         reapplied: keys.take(REAPPLIED_MAX).collect(),
         callbacks: state
             .callbacks
@@ -110,6 +111,7 @@ fn buffered_to_wire(buffered: BufferedEvents) -> wire::BufferedEvents {
     wire::BufferedEvents {
         last_event_id: buffered.last_event.event_id.get(),
         last_event_version: buffered.last_event.version.get(),
+        omitted_count: u32::try_from(buffered.omitted).unwrap_or(u32::MAX),
         events: buffered.events,
     }
 }
@@ -120,6 +122,7 @@ fn buffered_from_wire(buffered: &wire::BufferedEvents) -> BufferedEvents {
             event_id: buffered.last_event_id.into(),
             version: buffered.last_event_version.into(),
         },
+        omitted: buffered.omitted_count as usize,
         events: buffered.events.clone(),
     }
 }

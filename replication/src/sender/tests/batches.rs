@@ -11,6 +11,7 @@ async fn idle_stream(world: &World, is_temporal: bool) -> Client {
         incarnation: "store-1".to_owned(),
         shard_count: 1,
         is_temporal,
+        announced: Arc::default(),
     };
     let inbound = ReceiverStream::new(inbound);
     let messages = world.senders.open(KEY, peer, world.queue.clone(), inbound);

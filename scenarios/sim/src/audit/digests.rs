@@ -53,7 +53,7 @@ impl Stored<'_> {
             direction: Direction::Forward,
         };
         let mut events = Vec::new();
-        for node in self.store.history.history_read(range).await? {
+        for node in cluster_shard::read_history_rows(&*self.store.history, range).await? {
             // An ancestor's node may reach past the fork.
             let mut ancestors = branch.ancestors.iter();
             let ancestor = ancestors.rfind(|(id, _, _)| *id == node.branch_id);

@@ -1,28 +1,10 @@
-//! The requests that keep an attempt from being "started" without a worker, while the response to
+//! The request that keeps an attempt from being "started" without a worker, while the response to
 //! its poll waits for a standby.
 
 use proto_ids::{EventId, Timestamp};
 
 use super::{ActivityInfo, attempt::changed};
-use crate::{Refusal, decision::Decision, request::Decide, task::TaskKind};
-
-/// Replicates an activity again, unchanged, so that the standby has a new write to confirm.
-#[derive(Clone, Copy, Debug)]
-pub struct ResendActivity {
-    /// The activity.
-    pub scheduled_event_id: EventId,
-}
-
-impl Decide for ResendActivity {
-    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
-        let Self { scheduled_event_id } = self;
-        if !decision.ms.activities.contains_key(&scheduled_event_id) {
-            return Err(Refusal::ActivityNotFound);
-        }
-        decision.add_task(None, TaskKind::SyncActivity { scheduled_event_id });
-        Ok(())
-    }
-}
+use crate::{Refusal, decision::Decision, request::Decide};
 
 /// Undoes the start of an attempt that no worker has received, and dispatches the attempt again.
 #[derive(Clone, Debug)]

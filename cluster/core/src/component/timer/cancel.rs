@@ -9,7 +9,6 @@ use proto_messages::temporal::api::{
 use crate::{
     Refusal,
     command::{Check, CommandError, Write},
-    component::buffer,
     event::Attributes,
 };
 
@@ -64,8 +63,8 @@ pub(super) fn write(
     let started_event_id = match ms.timers.get(&a.timer_id) {
         Some(timer) => timer.started_event_id.get(),
         None => {
-            let taken = fired(&ms.buffered, &a.timer_id).map(|i| ms.buffered.take_back(i));
-            cx.decision.touch(buffer::item_key());
+            let taken = fired(&ms.buffered, &a.timer_id);
+            let taken = taken.map(|index| cx.decision.take_back_buffered(index));
             match taken.and_then(|e| e.attributes) {
                 Some(Attributes::TimerFiredEventAttributes(a)) => a.started_event_id,
                 _ => 0,

@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 };
 
 use super::Request;
-use crate::{MutableState, component::buffer, decision::Decision, event::Attributes};
+use crate::{MutableState, decision::Decision, event::Attributes};
 
 /// The request in an event that took an update. An event that accepts one that was admitted by an event has none.
 fn request(event: &HistoryEvent) -> Option<&Request> {
@@ -73,10 +73,9 @@ pub(super) fn take_back_admission(decision: &mut Decision<'_>, update_id: &str) 
         let request = request(event)?;
         (request.meta.as_ref()?.update_id == update_id).then(|| (index, request.clone()))
     })?;
-    ms.buffered.take_back(index);
     ms.updates.0.remove(update_id);
     ms.remove_update_callbacks(update_id, &request.request_id);
-    decision.touch(buffer::item_key());
+    decision.take_back_buffered(index);
     Some(request)
 }
 

@@ -9,14 +9,11 @@ use tonic::Status;
 
 use cluster_core::{
     MutableState, Refusal, TaskKind,
-    component::{
-        activity::{ResendActivity, StartActivity},
-        versioning::Dispatched,
-    },
+    component::{activity::StartActivity, versioning::Dispatched},
 };
 use cluster_deployments::version;
 use cluster_rpc::status;
-use cluster_shard::Shard;
+use cluster_shard::{Shard, StillActive};
 
 use super::view::ActivityView;
 use crate::{api, deliveries::Delivery, engine::Engine, error};
@@ -41,7 +38,7 @@ pub async fn started(
         identity: poll.identity,
     };
     if namespace.confirming_standby().is_some() {
-        shard = Box::pin(confirm_before_start(engine, shard, &key, &start)).await?;
+        shard = Box::pin(confirm_before_start(shard, &key, &start)).await?;
     }
     let core_request = Dispatched {
         start,
@@ -125,7 +122,6 @@ pub async fn start_confirmed_eager(
 /// Otherwise the wait comes first and the start is written behind, so that a takeover repeats the
 /// attempt instead of waiting for its timeout.
 async fn confirm_before_start(
-    engine: &Engine,
     shard: Shard,
     key: &RunKey,
     start: &StartActivity,
@@ -147,9 +143,9 @@ async fn confirm_before_start(
     }
     // An earlier confirmation is not enough: the standby may since have taken over and completed
     // the activity. A change after this one raises the attempt or the stamp, and the start fails.
-    let resend = ResendActivity { scheduled_event_id };
-    engine
-        .update(&shard, key, |ms, ctx| Ok((ms.handle(resend, ctx)?, ())))
-        .await?;
-    Ok(unconfirmed)
+    let confirmed = shard.confirm_still_active(key).await;
+    Ok(match confirmed.map_err(|e| error::status(e.into(), key))? {
+        StillActive::Confirmed => unconfirmed,
+        StillActive::NeedsWrite => shard,
+    })
 }

@@ -35,6 +35,7 @@ pub async fn started(
 ) -> Result<PollWorkflowTaskQueueResponse, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let shard = engine.shard_since(&key, request.range_id).await?;
+    let shard = shard.ahead_by_workflow_task(&key);
     let poll = request.poll_request.unwrap_or_default();
     let queue = poll.task_queue.clone().unwrap_or_default();
     let durable = request.durable;

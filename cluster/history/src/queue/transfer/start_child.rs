@@ -4,6 +4,7 @@
 
 mod missing;
 mod replaced;
+mod unrecorded;
 mod versioning;
 
 use proto_ids::{EventId, RunId, RunKey};
@@ -54,6 +55,8 @@ struct Wanted {
     versioning: versioning::Parent,
     is_open: bool,
     is_reset: bool,
+    /// Whether a reset has replaced the parent.
+    is_replaced: bool,
 }
 
 /// The child as it was started.
@@ -77,9 +80,8 @@ pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Ev
             Err(error) => after_call(&error, &task.run),
         };
     }
-    // Whatever its parent-close policy: the parent has closed before the child was there to be closed or left.
     if !wanted.is_open {
-        return Outcome::Done;
+        return Box::pin(unrecorded::apply_policy(deps, task, wanted)).await;
     }
     let batch = wanted.child.initiated_batch_id;
     let event = match initiated(shard, task, &wanted.branch, batch, id).await {
@@ -145,6 +147,7 @@ fn look(ms: &MutableState, id: EventId) -> Option<Wanted> {
         versioning: versioning::Parent::of(ms),
         is_open: ms.is_running(),
         is_reset: ms.is_reset_run(),
+        is_replaced: !ms.execution_info.reset_run_id.is_empty(),
     })
 }
 
@@ -284,7 +287,9 @@ async fn record(
         result,
         header,
     };
-    match change::apply_request(shard, &task.run, core_request.into()).await {
+    // The child need not wait for the standby to confirm this event. After a takeover without it,
+    // this task runs again and finds the child.
+    match change::apply_request(&shard.unconfirmed(), &task.run, core_request.into()).await {
         Ok(_) => release(deps, task, &wanted.child, &run_id).await,
         Err(UpdateError::Refused(Refusal::Closed(_)) | UpdateError::NotFound) => {
             let mut child = wanted.child;

@@ -4,6 +4,7 @@ mod fence;
 mod lost_workers;
 mod running;
 mod unconfirmed;
+mod workflow_tasks;
 
 use namespaces::{DURABILITY_KEY, SYNC_PHASE_KEY};
 use proto_failover::meridian::failover::v1::PreflightRequest;
@@ -109,7 +110,6 @@ async fn the_standby_has_each_write_when_it_is_acknowledged() {
         west.signal(&id).await;
         assert_eq!(east.signal_count(&id).await, 1);
         let task = west.task(&id).await;
-        assert_eq!(east.events(&id, "").await.len(), 4);
         west.answer(completion(&task)).await;
         assert_eq!(east.events(&id, "").await.len(), 5);
     }

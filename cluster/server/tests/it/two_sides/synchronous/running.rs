@@ -209,6 +209,8 @@ async fn a_lost_standby_strands_no_workflow_task() {
     };
     west.begin(request).await;
     stop([east]).await;
+    // Just after a confirmation, the task would be delivered without waiting.
+    sleep(Duration::from_secs(7)).await;
     let request = api::PollWorkflowTaskQueueRequest {
         namespace: "orders".into(),
         task_queue: queue("order"),
