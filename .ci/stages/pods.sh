@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage busy 'a protected pair from the chart, in real pods on an isolated Kubernetes node'
+stage busy 'the Kubernetes guide: a protected pair in real pods, on an isolated node'
 needs python postgres iproute shell-tools image-tools kubernetes kubernetes-node tests
 
 run() {

@@ -10,12 +10,11 @@ from typing import Any
 
 import yaml
 
-from scenarios.deploy.sandbox import DEPLOY, MERIDIAN, ROOT, run
+from scenarios.deploy.sandbox import DEPLOY, MERIDIAN, ROOT, meridian, run
 from scenarios.upgrade.releases import RELEASES
 
 CHART = DEPLOY / "helm/meridian"
 IMAGE = "--set=server.image.repository=meridian"
-UNMOUNTED = "server.archival.history.state=enabled,server.archival.history.allowedRoots={file:///mnt/backups}"
 ON_FILES = "server.backups.storage=file:///mnt/backups"
 ON_S3 = "server.backups.storage=s3://backups,server.backups.region=eu-west-1"
 
@@ -31,8 +30,6 @@ REFUSED = [
     ("west", "server.backups.keySecretName=keys", "server.backups.keySecretName needs"),
     ("west", f"{ON_S3},server.archival.history.state=enabled", "generates server.archival.history"),
     ("west", rf"{ON_S3},server.backups.keySecretName=k,server.dynamicConfig.system\.backupKeyFile[0].value=/k", "generates the setting"),
-    ("west", UNMOUNTED, "allows file:///mnt/backups, but no volume"),
-    ("west", f"{UNMOUNTED},server.additionalVolumeMounts[0].mountPath=/mnt/back", "but no volume"),
     ("west", "witness.enabled=true,witness.allow={west},witness.tls.secretName=tls", "third location"),
     ("west", "server.enabled=false", "set witness.enabled or gateway.enabled"),
     ("witness", "witness.allow=null", "set witness.allow"),
@@ -64,9 +61,6 @@ def check_refusals() -> None:
         command = ["helm", "template", str(CHART), IMAGE, example(name), f"--set={values}"]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         assert result.returncode != 0 and message in result.stderr, (values, result.stderr)
-    render(example("west"), f"--set={UNMOUNTED}", "--is-upgrade")
-    for path in ("/mnt", "/mnt/backups/", "/mnt/backups/orders"):
-        render(example("west"), f"--set={UNMOUNTED},server.additionalVolumeMounts[0].mountPath={path}")
 
 
 def check_releases_without_a_cluster() -> None:
@@ -154,6 +148,33 @@ def check_released_values(folder: Path) -> None:
     print(f"ok: the values of {', '.join(checked)}")
 
 
+def check_generated_values(folder: Path) -> None:
+    """Each release of `pair init --context` mounts only its own secrets, and only some changes replace its pods."""
+    pair = folder / "pair"
+    releases = ("west", "east", "witness", "gateway")
+    sites = " ".join(f"--site {name}={name}.example.com --database {name}=postgres://meridian@db/{name}" for name in releases[:2])
+    contexts = " ".join(f"--context {name}={name}" for name in releases)
+    backups = "--backup-storage file:///mnt/backups --backup-claim backups"
+    meridian(f"pair init --helm --image meridian:1 {sites} {contexts} --witness 10.0.0.1 --gateway gateway.example.com {backups} --dir {pair}")
+    for release in releases:
+        items = json.loads((pair / release / "secrets.json").read_text())["items"]
+        assert (items[0]["kind"], items[0]["metadata"]["name"]) == ("Namespace", f"meridian-{release}")
+        objects = render(f"--values={pair}/{release}/values.yaml")
+        pods = [pod_of(it) for it in objects.values() if it["kind"] in ("Deployment", "StatefulSet")]
+        mounted = {volume["secret"]["secretName"] for pod in pods for volume in pod["volumes"] if "secret" in volume}
+        assert mounted - {"meridian-config"} == {it["metadata"]["name"] for it in items[1:]}, release
+
+    def checksum(*flags: str) -> str:
+        frontend = render(f"--values={pair}/west/values.yaml", *flags)["Deployment/frontend"]
+        return str(frontend["spec"]["template"]["metadata"]["annotations"]["checksum/config"])
+
+    rule = '--set-json=server.config.authorization.certificates=[{"name":"CN=other"}]'
+    assert checksum(rule, "--set-string=valuesDigest=00") == checksum()
+    assert checksum(rule, "--set=valuesDigest=") != checksum("--set=valuesDigest=")
+    for change in ("server.image.tag=next", "server.backups.keySecretName=keys", "server.config.authorization.clusterIssuer=other"):
+        assert checksum(f"--set={change}") != checksum(), change
+
+
 def main() -> None:
     check_refusals()
     check_releases_without_a_cluster()
@@ -161,6 +182,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         check_released_values(Path(folder))
         check_buckets(Path(folder))
+        check_generated_values(Path(folder))
 
 
 if __name__ == "__main__":

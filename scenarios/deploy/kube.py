@@ -25,7 +25,7 @@ GROUPS = {
 
 
 class Kubernetes:
-    def __init__(self, box: Sandbox, address: str = "127.0.0.1") -> None:
+    def __init__(self, box: Sandbox, address: str = "127.0.0.1", *more_flags: str) -> None:
         self.box = box
         self.url = f"https://{address}:6443"
         self.token = os.urandom(16).hex()
@@ -36,7 +36,7 @@ class Kubernetes:
         flags = f"""--etcd-servers=http://127.0.0.1:2379 --bind-address={address} --advertise-address={address}
             --endpoint-reconciler-type=none --token-auth-file=tokens --tls-cert-file=api.crt --tls-private-key-file=api.key
             --service-account-issuer={ISSUER} --service-account-key-file=api.crt --service-account-signing-key-file=api.key"""
-        self.server = box.start("kube-apiserver", "kube-apiserver", *flags.split())
+        self.server = box.start("kube-apiserver", "kube-apiserver", *flags.split(), *more_flags)
         wait_for("the API server", lambda: self.call("api/v1/namespaces/default"))
         self.helm_flags = [
             "--kubeconfig=/dev/null",

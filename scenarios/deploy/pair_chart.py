@@ -5,7 +5,14 @@ from pathlib import Path
 
 from scenarios.deploy.guide import certificate, require_failure
 from scenarios.deploy.kube import Kubernetes
-from scenarios.deploy.sandbox import DEPLOY, meridian, sandbox, switch_over, wait_for
+from scenarios.deploy.sandbox import (
+    DEPLOY,
+    meridian,
+    run,
+    sandbox,
+    switch_over,
+    wait_for,
+)
 from scenarios.harness.postgres import postgres_server
 
 SUBNETS = {"west": "127.0.1", "east": "127.0.2"}
@@ -25,10 +32,22 @@ def install(kube: Kubernetes, name: str, files: Path) -> None:
         kube.start_pod(deployment, f"{SUBNETS[name]}.{number}")
 
 
+def check_unmounted_archive(kube: Kubernetes) -> None:
+    """Released charts install a `file://` root without a volume, so this one only warns of it."""
+    chart = DEPLOY / "helm/meridian"
+    archival = "server.archival.history.state=enabled,server.archival.history.allowedRoots={file:///mnt/backups}"
+    flags = [*kube.helm_flags, f"--values={chart}/examples/west.yaml", f"--set=server.image.repository=meridian,{archival}"]
+    for path, is_mounted in (("/mnt/back", False), ("/mnt", True), ("/mnt/backups/", True), ("/mnt/backups/orders", True)):
+        mount = f"--set=server.additionalVolumeMounts[0].name=backups,server.additionalVolumeMounts[0].mountPath={path}"
+        notes = run("helm", "install", "archive", chart, "--dry-run", *flags, mount)
+        assert ("allows file:///mnt/backups, but no volume" in notes) != is_mounted, path
+
+
 def main() -> None:
     with sandbox() as box:
         database = box.stack.enter_context(postgres_server(box.folder, 5432))
         kube, pair = Kubernetes(box), box.folder / "pair"
+        check_unmounted_archive(kube)
         names = "".join(f"{subnet}.1 {name}.example.com\n" for name, subnet in SUBNETS.items())
         box.mount(box.write("hosts", f"127.0.0.1 localhost\n{SUBNETS['west']}.2 orders.example.com\n{names}"), Path("/etc/hosts"))
         sites = " ".join(f"--site {n}={n}.example.com --database {n}=postgres://meridian@127.0.0.1/{n}?sslmode=disable" for n in SUBNETS)

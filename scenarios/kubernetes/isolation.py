@@ -16,6 +16,8 @@ from scenarios.harness.process import spawn
 FIRST_ID = 1_000_000
 ID_COUNT = 65_536
 CGROUPS = Path("/sys/fs/cgroup")
+# The default weight is that of one process, so a few busy neighbours would starve some 30 processes of the node.
+CPU_SHARES = 16 * 1024
 NAMESPACES = ["--user", "--mount", "--net", "--pid", "--ipc", "--uts", "--cgroup"]
 # The node's first process waits for the map of its ids, gives up the machine's root, and then only reaps orphans.
 INIT = 'read -r _ && exec setpriv --reuid=0 --regid=0 --clear-groups --pdeathsig=KILL "$0" -P'
@@ -72,6 +74,8 @@ class Isolation:
             # A new CPU set is empty, and accepts no process.
             if (parent / name).exists():
                 (cgroup / name).write_text((parent / name).read_text())
+        if (cgroup / "cpu.shares").exists():
+            (cgroup / "cpu.shares").write_text(str(CPU_SHARES))
         for path in (cgroup, cgroup / "cgroup.procs", cgroup / "tasks"):
             os.chown(path, FIRST_ID, FIRST_ID)
         return cgroup

@@ -11,6 +11,7 @@ from typing import Any
 
 from scenarios.deploy.kube import Kubernetes
 from scenarios.deploy.sandbox import LOGS, Sandbox, run, wait_for
+from scenarios.kubernetes import admission
 from scenarios.kubernetes.isolation import Isolation
 
 SANDBOX_ADDRESS = "10.77.0.1"
@@ -91,7 +92,8 @@ class Node:
         self.isolation = Isolation(box, self.programs / "bin/catatonit", search_path)
         self._mount_state(tools)
         self._connect()
-        self.kube = Kubernetes(box, SANDBOX_ADDRESS)
+        self.kube = Kubernetes(box, SANDBOX_ADDRESS, *admission.FLAGS)
+        admission.add_policies(self.kube)
         self.kube.start_controllers("*")
         self._start_daemons()
 

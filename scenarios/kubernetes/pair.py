@@ -1,132 +1,198 @@
-"""Runs a protected pair in real pods, and maintains it while a stock SDK calls through the gateways.
+"""Follows docs/guides/kubernetes.md with real pods, while a stock SDK calls through the gateways.
 
 Usage: pair.py CONTEXT TOOLS, with the output folder of `cargo xtask dist --image` and the folder of CI's tools.
 """
 
 import json
+import os
+import shutil
 import signal
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any
 from urllib.error import HTTPError
 
 from scenarios.deploy import application
 from scenarios.deploy.buildah import build_image
-from scenarios.deploy.guide import profile, require_failure
-from scenarios.deploy.sandbox import meridian, run, sandbox, stop, wait_for
+from scenarios.deploy.guide import certificate, profile, require_failure
+from scenarios.deploy.sandbox import (
+    DEPLOY,
+    LOGS,
+    MERIDIAN,
+    ROOT,
+    meridian,
+    run,
+    sandbox,
+    stop,
+    wait_for,
+)
+from scenarios.kubernetes.admission import WRONG_CONTEXT
 from scenarios.kubernetes.cloud import Cloud
 from scenarios.kubernetes.node import Node, is_ready
-from scenarios.kubernetes.releases import IMAGE, NAMES, SERVICES, SITES, TAGS, Releases
+from scenarios.kubernetes.releases import SITES, Releases, namespace_of
+from scenarios.manual.page import Page
+
+GUIDE = ROOT / "docs/guides/kubernetes.md"
+IMAGES = {"IMAGE": "localhost/meridian:first", "NEW_IMAGE": "localhost/meridian:next"}
+# The application runs in east's region, where the gateways' name leads to east's gateways.
+RECORDS = {"east-meridian-gateway": "gateway.example.com", "west-meridian-gateway": "gateway.west.example.com"}
+NAMES = ["witness.example.com", "west.example.com", "east.example.com", *RECORDS.values()]
+COMMANDS_MAX = 8
+
+
+def commands_in(script: str) -> list[str]:
+    lines = (" ".join(line.split()) for line in script.replace("\\\n", " ").splitlines())
+    return [line for line in lines if line.startswith(("meridian ", "kubectl ", "helm "))]
+
+
+def set_up_workstation(cloud: Cloud, releases: Releases) -> dict[str, str]:
+    """Returns the variables of an operator who has a checkout, the tools and three contexts."""
+    box = releases.box
+    (box.folder / "deploy").symlink_to(DEPLOY)
+    (box.folder / "bin").mkdir()
+    (box.folder / "bin/meridian").symlink_to(MERIDIAN)
+    env = {"PATH": f"{box.folder}/bin:{os.environ['PATH']}", "HOME": str(box.folder), "KUBECONFIG": str(releases.kubeconfig)}
+    return {**env, **IMAGES, "WEST_PASSWORD": cloud.password, "EAST_PASSWORD": cloud.password}
 
 
 class Jobs:
     """An operator's jobs. After each, the pair must be protected, and no call may have failed."""
 
-    def __init__(self, releases: Releases) -> None:
+    def __init__(self, cloud: Cloud, releases: Releases) -> None:
+        self.cloud = cloud
         self.releases = releases
         self.box = releases.box
-        self.pair = releases.pair
+        self.variables = set_up_workstation(cloud, releases)
+        self.guide = Page(GUIDE, self.box.folder, self.variables, print, timeout=900)
+        self.box.stack.callback(shutil.copy, self.box.folder / "shell.log", LOGS)
+        self.box.stack.callback(self.guide.close)
+        self.pair = self.box.folder / "pair"
+        self.backups = cloud.node.isolation.create_folder("backups")
         self.record = self.box.write("calls", "")
         self.application = [self.record, "gateway.example.com:7240", self.pair / "client"]
         self.active = "west"
 
     def install(self) -> None:
-        description = self.pair / "pair.toml"
-        options = 'protection = "automatic"\nmin_interval = "0s"\nbackup_retention = "1h"'
-        description.write_text(description.read_text().replace('protection = "automatic"', options))
-        for release in SERVICES:
-            self.releases.install(release)
-        for release in SERVICES:
-            self.releases.wait_for_rollout(release)
-        self._apply()
-        assert (self.releases.witness_volume / "witness.db").exists()
+        for site in SITES:
+            self.cloud.database.create(site)
+        witness_volume = self.cloud.node.isolation.create_folder("witness")
+        self.cloud.add_volume(witness_volume, "ReadWriteOnce")
+        section = "Install the pair"
+        typed = [line for block in self.guide.remaining if block.section == section for line in commands_in(block.text)]
+        output = self.guide.run(section)
+        assert len(typed) <= COMMANDS_MAX and commands_in(output) == typed[1:], f"the guide differs from the printed commands:\n{output}"
+        assert "orders is active in west; protection: automatic" in output, output
+        assert (witness_volume / "witness.db").exists()
+        self._check_contexts()
+        self.guide.run("Connect workers")
+        inside = f"--tls-server-name east-meridian-gateway.{namespace_of('east')}.svc"
+        meridian(f"namespace describe -n orders --address gateway.example.com:7240 {certificate(self.pair, 'client')} {inside}")
         self.box.start("application", sys.executable, application.__file__, "run", *self.application)
 
+    def add_client(self) -> None:
+        self.guide.run("Change the pair")
+        before = self.releases.containers()
+        assert "have older values" in self.guide.run("Add a namespace or a client")
+        assert self.releases.containers() == before
+        client = certificate(self.pair / "clients", "billing-workers")
+        meridian(f"namespace describe -n billing --address gateway.example.com:7240 {client}")
+
+    def configure_backups(self) -> None:
+        for site in SITES:
+            self.cloud.claim_shared_volume(namespace_of(site), self.backups)
+        self._paste_step(self.guide.run("Configure backups"), "east")
+
     def upgrade(self) -> None:
-        """Replaces every pod, one release at a time."""
-        self.releases.tag = TAGS[1]
-        for release in ("witness", "east", "west", "gateway"):
-            self.releases.helm("upgrade", release)
-            self.releases.wait_for_rollout(release)
-            images = {pod["spec"]["containers"][0]["image"] for pod in self.releases.pods(release)}
-            assert images == {f"{IMAGE}:{TAGS[1]}"}, images
-            self.check(f"the upgrade of {release}")
+        self.guide.run("Upgrade")
+        self.releases.wait_for_rollouts()
+        images = {pod["spec"]["containers"][0]["image"] for pod in self.releases.all_pods()}
+        assert images == {IMAGES["NEW_IMAGE"]}, images
 
     def delete_history_pod(self) -> None:
         victim = self.releases.pods("west", "history")[0]["metadata"]["name"]
         self.releases.kubectl("west", "delete", "pod", victim)
-        self.releases.wait_for_rollout("west")
 
     def evict_frontends(self) -> None:
         """Evicts both frontends, as the drain of a node would. The budget must refuse the second eviction."""
         first, second = (pod["metadata"]["name"] for pod in self.releases.pods("west", "frontend"))
-        eviction = {"apiVersion": "policy/v1", "kind": "Eviction"}
-        self.releases.kube.resource("west", f"pods/{first}/eviction", "POST", {**eviction, "metadata": {"name": first}})
+        self.releases.evict("west", first)
         try:
-            self.releases.kube.resource("west", f"pods/{second}/eviction", "POST", {**eviction, "metadata": {"name": second}})
+            self.releases.evict("west", second)
         except HTTPError as error:
             assert error.code == HTTPStatus.TOO_MANY_REQUESTS, error
         else:
             raise AssertionError("the disruption budget let both frontends be evicted")
-        self.releases.wait_for_rollout("west")
 
     def renew_certificates(self) -> None:
         """No pod restarts. `pair apply` succeeds only when all servers, gateways and the witness have the new files."""
-        before = self._containers()
-        require_failure(f"pair rotate --timeout 10s --dir {self.pair}", 5, "secrets.json")
-        for release in SERVICES:
-            self.releases.apply_secrets(release)
-        self._apply()
-        assert self._containers() == before
+        before = self.releases.containers()
+        self._paste_step(self.guide.run("Renew the certificates"), "witness")
+        assert self.releases.containers() == before
 
     def lose_and_rebuild_west(self) -> None:
         """Disconnects west's pods without warning, so that they cannot hand anything over, and deletes the site and its database."""
-        self.releases.cloud.node.cut_off([pod["status"]["podIP"] for pod in self.releases.pods("west")])
-        self.releases.kubectl("west", "delete", "namespace", "west", "--wait=false")
-        self.releases.cloud.database.drop("west")
+        west = namespace_of("west")
+        self.cloud.node.cut_off([pod["status"]["podIP"] for pod in self.releases.pods("west")])
+        self.releases.kubectl("west", "delete", "namespace", west, "--wait=false")
+        self.cloud.database.drop("west")
         wait_for("east takes over", lambda: self._active_cluster("east") == "east")
         self.active = "east"
         self._wait_for_calls()
-        self.releases.kubectl("west", "wait", "--for=delete", "namespace/west", "--timeout=5m")
-        self.releases.install("west")
-        self.releases.wait_for_rollout("west")
-        self._apply()
+        self.releases.kubectl("west", "wait", "--for=delete", f"namespace/{west}", "--timeout=5m")
+        self.cloud.database.create("west")
+        with ThreadPoolExecutor() as pool:
+            claim = pool.submit(self._claim_backups, west)
+            self.guide.run("Rebuild a lost site")
+            claim.result()
 
     def verify(self) -> None:
         """Checks every acknowledged call, and the backup that the pods have written to the shared volume."""
+        assert not self.guide.remaining, self.guide.remaining
         print(run(sys.executable, application.__file__, "verify", *self.application))
         stop(self.box.processes.pop("application"))
         assert not application.entries(self.record, "failed")
-        source = f"--from file://{self.releases.backups}/orders"
-        print(meridian(f"namespace backup verify {source} --key-file {self.releases.backup_keys}"))
+        source = f"--from file://{self.backups}/orders"
+        print(meridian(f"namespace backup verify {source} --key-file {self.box.folder}/backup.keys"))
         require_failure(f"namespace backup verify {source}", 1, "key")
 
     def check(self, job: str) -> None:
+        self.releases.wait_for_rollouts()
         self._wait_for_calls()
         for site in SITES:
             wait_for(f"{site} reports the pair as protected after {job}", partial(meridian, f"status --timeout 10s {profile(self.pair, site)}"))
         assert self._active_cluster(self.active) == self.active, f"{job} has caused a failover"
         failed = application.entries(self.record, "failed")
         assert not failed, f"calls have failed during {job}: {failed}"
-        wait_for("all pods are ready", lambda: all(map(is_ready, self._pods())))
-        restarted = [pod["metadata"]["name"] for pod in self._pods() if pod["status"]["containerStatuses"][0]["restartCount"]]
+        wait_for("all pods are ready", lambda: all(map(is_ready, self.releases.all_pods())))
+        restarted = [pod["metadata"]["name"] for pod in self.releases.all_pods() if pod["status"]["containerStatuses"][0]["restartCount"]]
         assert not restarted, f"these pods have restarted during {job}: {restarted}"
         self.box.processes.require_running()
+        self.cloud.require_running()
 
-    def _apply(self) -> None:
-        print(meridian(f"pair apply --timeout 5m --dir {self.pair}"))
+    def _paste_step(self, output: str, target: str) -> None:
+        """Runs the commands that `meridian pair` has printed. The guide has done the same, so they change nothing."""
+        step = next(line for line in output.splitlines() if line.startswith(f"  {target}: "))
+        run("bash", "-c", step.split("; run: ")[1], cwd=self.box.folder, env=self.variables)
+
+    def _check_contexts(self) -> None:
+        """The install proves its contexts only if a wrong one fails."""
+        try:
+            self.releases.kubectl("west", "--context=east", "create", "configmap", "misplaced")
+        except AssertionError as error:
+            assert WRONG_CONTEXT in str(error), error
+        else:
+            raise AssertionError("east's context has written to west's namespace")
+
+    def _claim_backups(self, namespace: str) -> None:
+        """The claim is the operator's own object. It needs the namespace, which the guide's first command creates."""
+        wait_for(f"{namespace} exists", partial(self.cloud.kube.call, f"api/v1/namespaces/{namespace}"))
+        self.cloud.claim_shared_volume(namespace, self.backups)
 
     def _active_cluster(self, site: str) -> str:
         return str(json.loads(meridian(f"namespace describe -n orders -o json {profile(self.pair, site)}"))["active_cluster"])
-
-    def _containers(self) -> set[str]:
-        return {pod["status"]["containerStatuses"][0]["containerID"] for pod in self._pods()}
-
-    def _pods(self) -> list[Any]:
-        return [pod for release in SERVICES for pod in self.releases.pods(release)]
 
     def _wait_for_calls(self) -> None:
         before = len(application.entries(self.record, "payment"))
@@ -140,11 +206,12 @@ def main(context: str, tools: str) -> None:
         buildah = build_image(box, context)
         node = Node(box, Path(tools))
         node.import_pause_image(buildah)
-        node.import_image(buildah, "meridian", *(f"{IMAGE}:{tag}" for tag in TAGS))
-        releases = Releases(Cloud(node, NAMES))
+        node.import_image(buildah, "meridian", *IMAGES.values())
+        releases = Releases(node)
         box.stack.callback(releases.save_state)
-        jobs = Jobs(releases)
-        for job in (jobs.install, jobs.upgrade, jobs.delete_history_pod, jobs.evict_frontends, jobs.renew_certificates, jobs.lose_and_rebuild_west):
+        jobs = Jobs(Cloud(node, NAMES, RECORDS), releases)
+        changes = (jobs.install, jobs.add_client, jobs.configure_backups, jobs.upgrade)
+        for job in (*changes, jobs.delete_history_pod, jobs.evict_frontends, jobs.renew_certificates, jobs.lose_and_rebuild_west):
             began = time.monotonic()
             job()
             jobs.check(job.__name__)

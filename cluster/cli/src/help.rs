@@ -157,7 +157,7 @@ Files:
   temporal.toml  An administrator's profile for each cluster, with the key
   operator/      The same certificate as files, for a browser
   client/        A certificate that may only read and write the namespace
-  witness/       With --witness: its certificate, start.sh and unit
+  witness/       With --witness: its certificate, start.sh and unit; or its values and secret
   haproxy.cfg    With --balancer
   temporal/      With --from-temporal: Temporal's certificate and configuration keys
   ca/            The CAs
@@ -166,7 +166,7 @@ Files:
 Keep the whole directory secret, backed up and off the servers. Certificates expire after a year;
 `meridian pair rotate` renews them.
 
-Guide: docs/guides/production.md";
+Guides: docs/guides/production.md, docs/guides/kubernetes.md";
 
 pub(crate) const PAIR_APPLY: &str = "\
 Examples:

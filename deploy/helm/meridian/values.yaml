@@ -1,5 +1,8 @@
 # One release is one cluster, or only gateways or a witness. No value selects the active cluster of a namespace.
 fullnameOverride: ""
+# `meridian pair` sets this, and checks that the servers report it. With it, a change of the rules for
+# certificates and tokens, or of `archival`, restarts no pod. It needs an image of 0.7.0 or later.
+valuesDigest: ""
 imagePullSecrets: []
 serviceAccount:
   create: false

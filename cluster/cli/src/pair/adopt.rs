@@ -108,6 +108,7 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
             .read(BALANCER)?
             .and_then(|_| take_shared_name(&mut sites)),
         helm: master.is_helm,
+        kubernetes: None,
         namespaces: vec![Namespace::new(namespace, Protection::Asynchronous)],
         sites,
         backups: None,

@@ -326,11 +326,12 @@ impl Holder {
 
     /// Clients verify it with the same CA as the sites.
     pub(super) fn gateway(description: &Description) -> Option<Self> {
-        Some(Self::server(
-            CLUSTERS,
-            GATEWAY,
-            &[description.gateway.clone()?],
-        ))
+        let mut hosts = description.gateway_services();
+        let name = description.gateway.clone()?;
+        if !hosts.contains(&name) {
+            hosts.insert(0, name);
+        }
+        Some(Self::server(CLUSTERS, GATEWAY, &hosts))
     }
 
     pub(super) fn temporal(description: &Description) -> Option<Self> {

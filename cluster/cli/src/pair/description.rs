@@ -1,8 +1,8 @@
 //! `pair.toml`, from which every other file of a pair is generated.
 //!
 //! The texts of a checked description contain no character that YAML, TOML, a shell or a certificate
-//! pattern would interpret, so templates can insert them between quotes. Paths and
-//! issuers are the exception.
+//! pattern would interpret, so templates can insert them between quotes. Paths,
+//! issuers and contexts are the exception.
 
 use std::{collections::BTreeSet, net::Ipv4Addr, num::NonZeroU16, path::PathBuf, time::Duration};
 
@@ -17,6 +17,7 @@ mod check;
 mod clients;
 mod database;
 mod issuers;
+mod kubernetes;
 mod ports;
 mod text;
 
@@ -25,6 +26,7 @@ pub(super) use check::namespace_name;
 pub(super) use clients::Client;
 pub(super) use database::Database;
 pub(super) use issuers::Issuer;
+pub(super) use kubernetes::{DEFAULT_CHART, Kubernetes, Release};
 pub(super) use ports::{GatewayPorts, SitePorts};
 
 pub(super) const FILE: &str = "pair.toml";
@@ -47,6 +49,8 @@ pub(super) struct Description {
     pub balancer: Option<String>,
     #[serde(default)]
     pub helm: bool,
+    /// Without it, a pair for Helm leaves the image and the contexts to the operator.
+    pub kubernetes: Option<Kubernetes>,
     /// At least one. The balancer and the profiles use the first.
     #[serde(rename = "namespace")]
     pub namespaces: Vec<Namespace>,

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     authorities::{Authorities, CLIENTS, CLUSTERS, Credentials, GATEWAY, Holder, Trust, WITNESS},
+    chart_values,
     description::{Description, Issuer, Site, Temporal},
     disk,
     render::{self, SETTINGS_HEADER, Values},
@@ -13,9 +14,7 @@ use super::{
 use crate::certificates::OPERATOR;
 
 const SERVER: &str = include_str!("templates/meridian.yaml");
-const VALUES: &str = include_str!("templates/values.yaml");
 const AUTHORIZATION: &str = include_str!("templates/authorization.yaml");
-const GATEWAY_VALUES: &str = include_str!("templates/gateway-values.yaml");
 const CLIENT_RULE: &str =
     r#"- { name: "CN=@client@", issuer: "@client_ca@", permissions: [@permissions@] }"#;
 const GATEWAY_RULE: &str =
@@ -106,46 +105,79 @@ impl Generator<'_> {
         let name = |group: &str| format!("{}-{group}-tls", site.name);
         let mut items = vec![
             secret(&name("frontend"), own, &self.both_cas(), Some(&both_lists)),
-            secret(
-                &name("peer"),
-                own,
-                &self.clusters.certificates,
-                Some(&self.clusters.revoked),
-            ),
+            self.cluster_secret(&name("peer"), own),
             secret(&name("internode"), &internode, &internode_ca, None),
         ];
         if let Some(holder) = Holder::gateway(self.description) {
             let gateway = self.authorities.credentials(&holder)?;
-            items.push(secret(&name("gateway"), &gateway, &self.both_cas(), None));
-            items.push(secret(
-                &name("gateway-cluster"),
-                &gateway,
-                &self.clusters.certificates,
-                Some(&self.clusters.revoked),
-            ));
+            items.extend(self.gateway_secrets(&format!("{}-", site.name), &gateway));
+        }
+        let values = chart_values::of_site(self.description, site, self.values(site));
+        self.add_chart_inputs(&site.name, items, values);
+        Ok(())
+    }
+
+    /// The namespace is the first item, because `kubectl apply` creates them in their order.
+    fn add_chart_inputs(&mut self, folder: &str, mut items: Vec<Value>, values: String) {
+        if let Some(release) = self.description.release(folder) {
+            let metadata = json!({ "name": release.namespace });
+            let namespace =
+                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
+            items.insert(0, namespace);
         }
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
-        self.add(&site.name, "secrets.json", format!("{list:#}\n"));
-        self.add(&site.name, "values.yaml", self.values(site).fill(VALUES));
-        Ok(())
+        self.add(folder, "secrets.json", format!("{list:#}\n"));
+        self.add(folder, "values.yaml", values);
+    }
+
+    /// Returns a secret for the calls between clusters, gateways and the witness.
+    fn cluster_secret(&self, name: &str, own: &Credentials) -> Value {
+        let trust = &self.clusters;
+        secret(name, own, &trust.certificates, Some(&trust.revoked))
+    }
+
+    fn gateway_secrets(&self, prefix: &str, own: &Credentials) -> [Value; 2] {
+        [
+            secret(&format!("{prefix}gateway-tls"), own, &self.both_cas(), None),
+            self.cluster_secret(&format!("{prefix}gateway-cluster-tls"), own),
+        ]
     }
 
     fn add_witness(&mut self) -> anyhow::Result<()> {
-        if let Some(holder) = Holder::witness(self.description) {
-            self.add_credentials(WITNESS, &self.authorities.credentials(&holder)?);
-            self.add(WITNESS, "ca.crl", self.clusters.revoked.clone());
-        }
-        if self.description.witness.is_some() {
-            self.add_service(WITNESS, render::witness_script(self.description));
+        let description = self.description;
+        let Some(holder) = Holder::witness(description) else {
+            return Ok(());
+        };
+        let own = self.authorities.credentials(&holder)?;
+        self.add_credentials(WITNESS, &own);
+        self.add(WITNESS, "ca.crl", self.clusters.revoked.clone());
+        let Some(host) = &description.witness else {
+            return Ok(());
+        };
+        match &description.kubernetes {
+            Some(kubernetes) if kubernetes.releases.contains_key(WITNESS) => {
+                let secrets = vec![self.cluster_secret("witness-tls", &own)];
+                let values = chart_values::of_witness(description, kubernetes, host);
+                self.add_chart_inputs(WITNESS, secrets, values);
+            }
+            _ => self.add_service(WITNESS, render::witness_script(description)),
         }
         Ok(())
     }
 
-    /// With Helm, the gateways are part of each release.
+    /// With Helm, the gateways are part of each site's release, and can also have their own.
     fn add_gateway(&mut self) -> anyhow::Result<()> {
-        if !self.description.helm
-            && let Some(holder) = Holder::gateway(self.description)
+        let description = self.description;
+        let Some(holder) = Holder::gateway(description) else {
+            return Ok(());
+        };
+        if let Some(kubernetes) = &description.kubernetes
+            && kubernetes.releases.contains_key(GATEWAY)
         {
+            let secrets = self.gateway_secrets("", &self.authorities.credentials(&holder)?);
+            let values = chart_values::of_gateways(description, kubernetes);
+            self.add_chart_inputs(GATEWAY, secrets.into(), values);
+        } else if !description.helm {
             self.add_credentials(GATEWAY, &self.authorities.credentials(&holder)?);
             self.add(GATEWAY, "client-cas.pem", self.both_cas());
             self.add(GATEWAY, "ca.crl", self.clusters.revoked.clone());
@@ -237,8 +269,7 @@ impl Generator<'_> {
         values = values.with("client_rules", rules.trim_end());
         if self.description.gateway.is_some() {
             let rule = values.fill(GATEWAY_RULE);
-            let section = values.fill(GATEWAY_VALUES);
-            values = values.with("gateway_rule", rule).with("gateway", section);
+            values = values.with("gateway_rule", rule);
         }
         if !self.description.issuers.is_empty() {
             let items = Vec::from_iter(self.description.issuers.iter().map(Issuer::to_yaml));

@@ -21,6 +21,8 @@ use super::{
     directory::Directory,
     files::{self, BALANCER},
     from_temporal::{self, TemporalArgs},
+    helm_commands::HelmCommands,
+    kubernetes_args::KubernetesArgs,
     observed::Observed,
     steps::Steps,
 };
@@ -78,6 +80,9 @@ pub struct InitArgs {
     /// Write values and secrets for the Helm chart instead of configuration files.
     #[arg(long)]
     pub helm: bool,
+    /// Where the Helm releases run.
+    #[command(flatten)]
+    pub kubernetes: KubernetesArgs,
     /// The Temporal cluster to migrate from.
     #[command(flatten)]
     pub temporal: TemporalArgs,
@@ -161,12 +166,17 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
         gateway: args.gateway.clone(),
         balancer: args.balancer.clone(),
         helm: args.helm,
+        kubernetes: args.kubernetes.section()?,
         namespaces: vec![Namespace::new(&args.namespace, protection)],
         sites: sites.collect(),
         backups: args.backup_storage.clone().map(|storage| Backups {
             storage,
             region: args.backup_region.clone(),
             key_file: args.backup_key_file.clone(),
+            endpoint: args.kubernetes.backup_endpoint.clone(),
+            claim: args.kubernetes.backup_claim.clone(),
+            credentials_secret: args.kubernetes.backup_credentials_secret.clone(),
+            key_secret: args.kubernetes.backup_key_secret.clone(),
         }),
         temporal: None,
     };
@@ -206,6 +216,12 @@ fn fill(dir: &Path, description: &Description, company: &CompanyCas) -> anyhow::
 fn next_steps(directory: &Directory, description: &Description) -> anyhow::Result<Vec<String>> {
     let path = |name: &str| directory.shown(name);
     let steps = Steps::new(description, directory)?;
+    if description.kubernetes.is_some() {
+        let mut lines = kubernetes_steps(directory, description, &steps);
+        let notes = closing_steps(directory, description).into_iter();
+        lines.extend(notes.map(|text| format!("# {text}")));
+        return Ok(lines);
+    }
     let mut texts = Vec::from_iter(description.sites.iter().map(|site| steps.install(site)));
     texts.extend(
         description
@@ -246,6 +262,79 @@ fn next_steps(directory: &Directory, description: &Description) -> anyhow::Resul
         "connect the clusters, and protect the namespace: {}",
         directory.command("apply")
     ));
+    texts.extend(closing_steps(directory, description));
+    Ok(texts)
+}
+
+/// Returns only commands and comments, so that the operator can paste all of them.
+fn kubernetes_steps(
+    directory: &Directory,
+    description: &Description,
+    steps: &Steps<'_>,
+) -> Vec<String> {
+    let commands = |name| HelmCommands::of(name, description, directory);
+    let mut lines = Vec::new();
+    if let Some(host) = &description.witness {
+        if let Some(witness) = commands(WITNESS) {
+            lines.push(format!("# {host} must lead to the service of the witness"));
+            lines.extend(witness.install());
+        } else {
+            lines.push(format!("# {}", steps.start(WITNESS, host)));
+        }
+    }
+    for site in &description.sites {
+        let (name, host) = (&site.name, &site.address);
+        lines.push(format!(
+            "# {host} must lead to the frontend service of {name}"
+        ));
+        lines.extend(commands(name).iter().flat_map(HelmCommands::install));
+    }
+    if description.site(GATEWAY).is_none() {
+        lines.extend(commands(GATEWAY).iter().flat_map(HelmCommands::install));
+    }
+    lines.push(directory.command("apply"));
+    if let Some(host) = &description.gateway {
+        let port = description.gateway_ports.grpc;
+        lines.push(format!(
+            "# workers in Kubernetes connect to port {port} of the nearest of {}",
+            description.gateway_services().join(", ")
+        ));
+        lines.push(format!(
+            "# for other clients, point {host} at the gateway service of each site"
+        ));
+    }
+    lines.push(format!(
+        "# give workers their certificate, in their own context and namespace: \
+         kubectl create secret generic meridian-client --from-file {}",
+        directory.shown("client")
+    ));
+    lines.extend(shared_contexts(description));
+    lines
+}
+
+/// One Kubernetes cluster is enough for a trial, so this is no error.
+fn shared_contexts(description: &Description) -> Vec<String> {
+    let mut by_context = BTreeMap::<_, Vec<_>>::new();
+    let sites = description.sites.iter().map(|site| site.name.as_str());
+    for name in sites.chain([WITNESS]) {
+        if let Some(release) = description.release(name) {
+            by_context.entry(&release.context).or_default().push(name);
+        }
+    }
+    let shared = by_context.into_values().filter(|names| 1 < names.len());
+    let warnings = shared.map(|names| {
+        format!(
+            "# warning: {} have the same context, so the pair does not survive the loss of that Kubernetes cluster",
+            names.join(" and ")
+        )
+    });
+    warnings.collect()
+}
+
+/// Returns the steps that follow `pair apply`.
+fn closing_steps(directory: &Directory, description: &Description) -> Vec<String> {
+    let path = |name: &str| directory.shown(name);
+    let mut texts = Vec::new();
     if let Some(backups) = &description.backups {
         let (root, name) = (
             backups.storage.trim_end_matches('/'),
@@ -269,7 +358,7 @@ fn next_steps(directory: &Directory, description: &Description) -> anyhow::Resul
         "keep all of {} secret, backed up and off the servers; its certificates expire in a year",
         path("")
     ));
-    Ok(texts)
+    texts
 }
 
 #[cfg(test)]
@@ -321,6 +410,18 @@ mod tests {
                 "cluster of that name",
             ),
             ("SITES --helm", "SQLite"),
+            ("SITES --context west=a --image m", "--helm"),
+            ("SITES --helm --context west=a", "--image"),
+            ("SITES --helm --image m", "--context"),
+            ("SITES --helm --image m --context a", "NAME="),
+            (
+                "SITES --helm --image m --context west=a --context west=b",
+                "two --context",
+            ),
+            (
+                "SITES --helm --image m --context west=a --kube-namespace east=b",
+                "has no --context",
+            ),
             (
                 "SITES --database west=mysql://a@b/c --database east=mysql://d@B:3306/c",
                 "needs its own",

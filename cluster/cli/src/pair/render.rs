@@ -282,7 +282,7 @@ pub(super) fn gateway_script(description: &Description) -> String {
     Values::default().with("command", command).fill(SCRIPT)
 }
 
-fn frontends(description: &Description) -> Vec<String> {
+pub(super) fn frontends(description: &Description) -> Vec<String> {
     description.sites.iter().map(Site::frontend).collect()
 }
 

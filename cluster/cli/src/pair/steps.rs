@@ -6,6 +6,7 @@
 
 mod gateways;
 mod loaded;
+mod releases;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,6 +24,7 @@ use super::{
     description::{Client, Description, Service, Site, host_of},
     directory::{Directory, FileChange},
     files::{BALANCER, Files, PROFILES, TEMPORAL},
+    helm_commands::run_lines,
     observed::{Cluster, Observed},
     plan,
 };
@@ -45,6 +47,8 @@ pub(super) struct Steps<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Copy,
+    /// A pod does not report the digest in its site's Helm values.
+    Values,
     Restart,
     Start,
     Stop,
@@ -130,6 +134,13 @@ impl<'a> Steps<'a> {
         for changed in paths.filter(|path| self.files.contains_key(*path)) {
             let (target, file) = changed.rsplit_once('/').unwrap_or((changed, ""));
             let path = self.directory.shown(target);
+            if self.commands(target).is_some() {
+                texts.extend(
+                    self.for_release_file(target, file)
+                        .map(|text| (target, text)),
+                );
+                continue;
+            }
             let text = match (target, file) {
                 (CLIENT, _) => format!(
                     "give {path} to all clients and workers, and restart those that do not reload it"
@@ -203,6 +214,9 @@ impl<'a> Steps<'a> {
     /// Says how to start a site on new hosts.
     pub(super) fn install(&self, site: &Site) -> String {
         let name = &site.name;
+        if let Some(commands) = self.commands(name) {
+            return run_lines(&commands.install());
+        }
         if self.description.helm {
             return format!(
                 "install {name}, and point {} at its frontend service: {} && \
@@ -235,14 +249,19 @@ impl<'a> Steps<'a> {
     fn for_site(&self, site: &Site, observed: &Observed) -> Vec<String> {
         let database = site.database.location();
         let Some(cluster) = observed.clusters.get(&site.name) else {
-            let mut text = format!(
-                "{}. To start it, {}",
-                observed.error(&site.name),
-                self.install(site)
-            );
-            if self.directory.state.has_run {
-                text += ". If its database is lost, see docs/guides/maintain-a-pair.md#rebuild-a-lost-site";
+            let mut text = observed.error(&site.name).to_owned();
+            let start = format!(". To start it, {}", self.install(site));
+            let rebuild = if self.directory.state.has_run {
+                ". If its database is lost, see docs/guides/maintain-a-pair.md#rebuild-a-lost-site"
+            } else {
+                ""
+            };
+            // No text may follow the commands of a release, which the operator pastes.
+            if self.commands(&site.name).is_some() {
+                let name = format!(". {} must lead to its frontend service", site.address);
+                return vec![text + &name + rebuild + &start];
             }
+            text.extend([&start, rebuild]);
             let folder = self.directory.named.join(&site.name);
             if folder.join("schema-created").exists() || folder.join("meridian.db").exists() {
                 text += ". A server has run in that folder: do not copy its meridian.db* or schema-created";
@@ -250,6 +269,14 @@ impl<'a> Steps<'a> {
             return vec![text];
         };
         if self.directory.state.leaving.get(&site.name) == Some(&cluster.own.cluster_id) {
+            if let Some(commands) = self.commands(&site.name) {
+                return vec![format!(
+                    "if {database} is its present database, pass --keeps-data {}. Otherwise keep its old \
+                     database, and with the new one empty, {}",
+                    site.name,
+                    run_lines(&commands.reinstall())
+                )];
+            }
             return vec![format!(
                 "stop all its hosts, and keep its old database. With {database} new and empty, {}. If that \
                  is its present database, pass --keeps-data {} instead",
@@ -287,6 +314,7 @@ impl<'a> Steps<'a> {
                 _ => {
                     let files = host.loaded.as_ref().map_or(&[][..], |it| &it.files);
                     self.need_for_files(&site.name, files)
+                        .max(self.need_for_values(&site.name, files))
                 }
             };
             if let Some(need) = need {
@@ -311,6 +339,11 @@ impl<'a> Steps<'a> {
     fn explain(&self, site: &Site, need: &Need, hosts: &str, observed: &Observed) -> String {
         let copy = format!("copy {} to {hosts}", self.directory.shown(&site.name));
         match need {
+            Need::Copy if self.commands(&site.name).is_some() => format!(
+                "the pods {hosts} have older secrets; {}",
+                run_lines(&[self.apply_secrets(site)])
+            ),
+            Need::Values => self.for_older_values(&site.name, hosts),
             Need::Copy if self.description.helm => format!(
                 "{}; the pods {hosts} have older secrets",
                 self.apply_secrets(site)
@@ -340,6 +373,19 @@ impl<'a> Steps<'a> {
         let copy = format!("copy {} to {host}", self.directory.shown(WITNESS));
         let is_etcd = !self.description.etcd.is_empty();
         let silent = format!("cannot reach {member}: {}", observed.error(member));
+        if let Some(commands) = self.commands(WITNESS) {
+            return Some(match observed.witness.get(member) {
+                Some(served) if self.is_current(served) => return None,
+                Some(_) => format!(
+                    "it has an older secret; {}",
+                    run_lines(&[commands.apply_secrets()])
+                ),
+                None => format!(
+                    "{silent}. {host} must lead to its service. To start it, {}",
+                    run_lines(&commands.install())
+                ),
+            });
+        }
         Some(match observed.witness.get(member) {
             Some(served) if self.is_current(served) => return None,
             Some(_) if is_etcd => format!("{copy}, and restart the member {member}"),
@@ -372,6 +418,9 @@ impl<'a> Steps<'a> {
     }
 
     fn apply_secrets(&self, site: &Site) -> String {
+        if let Some(commands) = self.commands(&site.name) {
+            return commands.apply_secrets();
+        }
         format!(
             "kubectl apply -f {}",
             self.directory.shown(&format!("{}/secrets.json", site.name))

@@ -3,6 +3,7 @@
 mod description;
 mod edits;
 mod files;
+mod kubernetes;
 
 use super::description::Description;
 

@@ -8,13 +8,13 @@ use proto_failover::meridian::failover::v1::{LoadedFile, LoadedFiles};
 use replication_failover::HostFilesPublisher;
 use tokio::sync::watch;
 
-use super::context::NodeContext;
+use super::{context::NodeContext, reload::ConfigInUse};
 use crate::config::{FileDigest, NodeConfig};
 
 /// Does nothing without TLS on the frontend, which every generated pair has.
 pub(super) fn start(
     config: &NodeConfig,
-    config_file: Option<watch::Receiver<LoadedFile>>,
+    config_file: Option<watch::Receiver<ConfigInUse>>,
     settings_file: Option<watch::Receiver<FileDigest>>,
     context: &NodeContext,
     membership: &Membership,
@@ -36,10 +36,13 @@ pub(super) fn start(
             digest: file.digest,
             ..LoadedFile::default()
         });
-        let config_file = config_file.as_ref().map(|file| file.borrow().clone());
-        LoadedFiles {
-            files: files.chain(config_file).collect(),
+        let mut files = Vec::from_iter(files);
+        if let Some(in_use) = &config_file {
+            let in_use = in_use.borrow().clone();
+            files.push(in_use.file);
+            files.extend(in_use.values);
         }
+        LoadedFiles { files }
     };
     let publisher = HostFilesPublisher {
         store: context.store.record.clone(),

@@ -22,10 +22,21 @@ use crate::config::{self, NodeConfig};
 
 const READ_EVERY: Duration = Duration::from_secs(2);
 const REASON: &str = "its file has changed";
+/// The Helm chart's value that identifies the values of `meridian pair`. The chart writes it into
+/// the configuration as a comment, which earlier releases ignore.
+const VALUES_DIGEST: &str = "valuesDigest";
+
+/// The configuration that this host runs.
+#[derive(Clone)]
+pub(super) struct ConfigInUse {
+    pub file: LoadedFile,
+    /// The Helm values from which the file was rendered, if it names their digest.
+    pub values: Option<LoadedFile>,
+}
 
 struct Reloader {
     path: PathBuf,
-    in_use: watch::Sender<LoadedFile>,
+    in_use: watch::Sender<ConfigInUse>,
     running: Sections,
     /// `None` without authorization, and on a host without a frontend.
     authorization: Option<Authorization>,
@@ -46,13 +57,14 @@ pub(super) fn start(
     config: &NodeConfig,
     context: &NodeContext,
     tasks: &Tasks,
-) -> Option<watch::Receiver<LoadedFile>> {
+) -> Option<watch::Receiver<ConfigInUse>> {
     let origin = config.origin.as_ref()?;
-    let (in_use, receiver) = watch::channel(LoadedFile {
+    let file = LoadedFile {
         path: origin.path.display().to_string(),
         digest: origin.digest.clone(),
         restart_digest: String::new(),
-    });
+    };
+    let (in_use, receiver) = watch::channel(ConfigInUse { file, values: None });
     let reloader = Reloader {
         path: origin.path.clone(),
         in_use,
@@ -72,13 +84,15 @@ impl Reloader {
             return;
         };
         // The file may have changed during the start, or a program may have changed these sections.
-        let is_running = certs::digest(seen.as_bytes()) == self.in_use.borrow().digest
+        let is_running = certs::digest(seen.as_bytes()) == self.in_use.borrow().file.digest
             && (self.parse(&seen)).is_ok_and(|it| Sections::of(&it) == self.running);
         if !is_running {
             return;
         }
-        self.in_use
-            .send_modify(|file| file.restart_digest = restart_digest(&seen));
+        self.in_use.send_modify(|in_use| {
+            in_use.file.restart_digest = restart_digest(&seen);
+            in_use.values = helm_values(&seen);
+        });
         loop {
             tokio::time::sleep(READ_EVERY).await;
             // A file that is being replaced can be missing for a moment.
@@ -101,7 +115,7 @@ impl Reloader {
         let config = self.parse(text)?;
         let wanted = Sections::of(&config);
         ensure!(
-            restart_digest(text) == self.in_use.borrow().restart_digest
+            restart_digest(text) == self.in_use.borrow().file.restart_digest
                 && wanted.authorization.is_some() == self.running.authorization.is_some(),
             "only `certificates` and `issuers` of global.authorization, and `archival`, are \
              reloaded; restart the server"
@@ -119,8 +133,10 @@ impl Reloader {
             tracing::info!("reloaded the rules for certificates and tokens");
         }
         self.running = wanted;
-        self.in_use
-            .send_modify(|file| file.digest = certs::digest(text.as_bytes()));
+        self.in_use.send_modify(|in_use| {
+            in_use.file.digest = certs::digest(text.as_bytes());
+            in_use.values = helm_values(text);
+        });
         Ok(())
     }
 
@@ -150,6 +166,16 @@ impl Sections {
             archival: format!("{:?}", config.archival),
         }
     }
+}
+
+fn helm_values(text: &str) -> Option<LoadedFile> {
+    let prefix = format!("# {VALUES_DIGEST}: ");
+    let digest = text.lines().find_map(|line| line.strip_prefix(&prefix))?;
+    Some(LoadedFile {
+        path: VALUES_DIGEST.to_owned(),
+        digest: digest.to_owned(),
+        ..LoadedFile::default()
+    })
 }
 
 fn restart_digest(text: &str) -> String {

@@ -1,4 +1,4 @@
-# Cluster east of an active/passive pair. See docs/guides/kubernetes.md for the prerequisites.
+# Cluster east of an active/passive pair. See docs/guides/helm-chart.md for the prerequisites.
 server:
   replicaCount: 2
   frontend:

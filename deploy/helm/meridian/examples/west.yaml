@@ -1,4 +1,4 @@
-# Cluster west of an active/passive pair. See docs/guides/kubernetes.md for the prerequisites.
+# Cluster west of an active/passive pair. See docs/guides/helm-chart.md for the prerequisites.
 server:
   replicaCount: 2
   frontend:

@@ -44,11 +44,23 @@ certFile: /etc/meridian/{{ . }}/tls.crt, keyFile: /etc/meridian/{{ . }}/tls.key
 {{- $isConsole := hasKey . "isConsole" -}}
 {{- /* In a pod whose address is IPv6, the server treats 0.0.0.0 as `::`. */ -}}
 {{- $bind := printf "${BIND_ON_IP:-%s}" (empty $server.dualStack | ternary "0.0.0.0" "::") -}}
+{{- if .Values.valuesDigest -}}
+{{- /* A pod reloads only a file that has its own line here, so an old pod never reports newer values. */ -}}
+# image and volumes: {{ print (toJson $server.image) (include "meridian.backupAccess" .) | sha256sum }}
+{{ end -}}
 log: { level: {{ quote $server.config.logLevel }}, format: json }
 {{ include "meridian.persistence" . }}
 global:
   membership: { broadcastAddress: "${POD_IP}" }
+  {{- if and .Values.valuesDigest $server.config.authorization }}
+  {{- /* A server reloads `certificates` and `issuers` only if each begins a line. */}}
+  authorization:
+    {{- range $key, $value := $server.config.authorization }}
+    {{ $key }}: {{ toJson $value }}
+    {{- end }}
+  {{- else }}
   authorization: {{ toJson $server.config.authorization }}
+  {{- end }}
   metrics:
     prometheus: { listenAddress: "{{ $bind }}:9090" }
     statsd: {{ toJson $server.config.metrics.statsd }}
@@ -91,6 +103,22 @@ services:
 clusterMetadata: {{ toJson $server.config.clusterMetadata }}
 dcRedirectionPolicy: {{ toJson $server.config.dcRedirectionPolicy }}
 archival: {{ include "meridian.archival" . }}
+{{- with .Values.valuesDigest }}
+{{- /* In this place, the comment is part of a section that the server reloads. */}}
+# valuesDigest: {{ . }}
+{{- end }}
 namespaceDefaults: {{ toJson $server.namespaceDefaults }}
 dynamicConfigClient: { filepath: /etc/meridian/settings/settings.yaml }
+{{- end }}
+
+{{/*
+The checksum whose change replaces the pods. With valuesDigest, it omits the lines that the servers
+reload, because `meridian pair apply` then finds a pod that has not reloaded them.
+*/}}
+{{- define "meridian.configChecksum" -}}
+{{- $config := include "meridian.config" . -}}
+{{- if .Values.valuesDigest -}}
+{{- $config = regexReplaceAll "(?m)^ *(certificates|issuers|archival|# valuesDigest): .*\n" $config "" -}}
+{{- end -}}
+{{ sha256sum $config }}
 {{- end }}

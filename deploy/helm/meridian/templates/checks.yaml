@@ -47,10 +47,3 @@
 {{- if and $backups.keySecretName (hasKey ($server.dynamicConfig | default dict) "system.backupKeyFile") }}
 {{- fail "server.backups.keySecretName generates the setting system.backupKeyFile, so set only one of them" }}
 {{- end }}
-
-{{- /* Earlier charts installed such values, so an upgrade only warns, in NOTES.txt. */}}
-{{- if .Release.IsInstall }}
-{{- with include "meridian.unmountedArchive" . }}
-{{- fail . }}
-{{- end }}
-{{- end }}

@@ -25,7 +25,7 @@ spec:
     metadata:
       {{- /* The console is not scraped, because its metrics would hide the loss of all frontends. */}}
       labels: {{- merge (fromYaml $labels) (dict "meridian/server" (toString (not $isConsole))) $values.podLabels | toYaml | nindent 8 }}
-      annotations: {{- merge (dict "checksum/config" (include "meridian.config" $ | sha256sum)) $values.podAnnotations | toYaml | nindent 8 }}
+      annotations: {{- merge (dict "checksum/config" (include "meridian.configChecksum" $)) $values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "meridian.pod" $ | nindent 6 }}
       {{- include "meridian.placement" (list $values $labels) | nindent 6 }}

@@ -3,9 +3,9 @@
 use anyhow::{bail, ensure};
 use serde::Deserialize;
 
-use super::{is_plain_path, is_word};
+use super::{is_plain_path, is_word, kubernetes::is_object_name};
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::pair) struct Backups {
     /// A URI. Each namespace's backup gets its own below it.
@@ -14,12 +14,68 @@ pub(in crate::pair) struct Backups {
     pub region: Option<String>,
     /// Where each host has the keys that encrypt backups.
     pub key_file: Option<String>,
+    /// The URL of another S3 service than AWS's. This key and the next three need `[kubernetes]`.
+    pub endpoint: Option<String>,
+    /// The persistent volume claim of a `file://` storage.
+    pub claim: Option<String>,
+    /// The secret with the bucket's credentials.
+    pub credentials_secret: Option<String>,
+    /// The secret with the keys that encrypt backups.
+    pub key_secret: Option<String>,
 }
 
 impl Backups {
     pub(in crate::pair) fn contains(&self, uri: &str) -> bool {
         let rest = uri.strip_prefix(self.storage.trim_end_matches('/'));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    /// Checks the keys that give pods access to the storage. The chart would refuse the same values,
+    /// but only after the operator has begun to install them.
+    pub(super) fn check_pod_access(&self, has_kubernetes: bool) -> anyhow::Result<()> {
+        let names = [&self.claim, &self.credentials_secret, &self.key_secret];
+        let mut names = names.into_iter().flatten();
+        if !has_kubernetes {
+            ensure!(
+                names.next().is_none() && self.endpoint.is_none(),
+                "the backups' claim, endpoint and secrets need [kubernetes]"
+            );
+            return Ok(());
+        }
+        if let Some(name) = names.find(|name| !is_object_name(name)) {
+            bail!("{name:?} is not a valid name of a Kubernetes secret or claim");
+        }
+        if self.storage.starts_with("file:") {
+            ensure!(
+                self.claim.is_some(),
+                "{} needs a claim of a volume that all pods of both sites share; pass \
+                 --backup-claim to `pair init`, or set claim in [backups]",
+                self.storage
+            );
+            ensure!(
+                self.credentials_secret.is_none(),
+                "only backups in a bucket have credentials"
+            );
+        } else {
+            ensure!(self.claim.is_none(), "only backups on file:// have a claim");
+        }
+        if let Some(endpoint) = &self.endpoint {
+            ensure!(
+                self.storage.starts_with("s3:"),
+                "only backups on S3 have an endpoint"
+            );
+            let parts = endpoint.split_once("://");
+            ensure!(
+                parts.is_some_and(|(scheme, rest)| ["http", "https"].contains(&scheme)
+                    && rest.trim_end_matches('/').split([':', '/']).all(is_word)),
+                "the backups' endpoint must be http://HOST[:PORT] or https://HOST[:PORT]"
+            );
+        }
+        ensure!(
+            self.key_file.is_none() || self.key_secret.is_none(),
+            "set either key_file or key_secret in [backups]"
+        );
+        Ok(())
     }
 
     /// Returns the entry of `archival.history.provider` as YAML, or why the section is invalid.
@@ -60,11 +116,10 @@ mod tests {
 
     fn provider(storage: &str, region: Option<&str>) -> anyhow::Result<String> {
         let (storage, region) = (storage.to_owned(), region.map(str::to_owned));
-        let key_file = None;
         Backups {
             storage,
             region,
-            key_file,
+            ..Backups::default()
         }
         .provider()
     }

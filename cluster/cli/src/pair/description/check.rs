@@ -60,10 +60,12 @@ impl Description {
         }
         if let Some(backups) = &self.backups {
             backups.provider()?;
+            backups.check_pod_access(self.kubernetes.is_some())?;
         }
         if let Some(temporal) = &self.temporal {
             self.check_temporal(temporal)?;
         }
+        self.check_kubernetes()?;
         self.check_ports()?;
         self.check_namespaces()?;
         self.check_issuers()?;

@@ -4,7 +4,7 @@ use std::fmt::{self, Display, Formatter};
 
 use serde_json::json;
 
-use super::{Description, Site, Temporal};
+use super::{Description, Kubernetes, Site, Temporal};
 
 impl Display for Description {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -32,10 +32,17 @@ impl Display for Description {
             writeln!(f, "protection = \"{}\"", namespace.protection.name())?;
         }
         self.sites.iter().try_for_each(|one| site(f, one))?;
+        if let Some(section) = &self.kubernetes {
+            kubernetes(f, section)?;
+        }
         if let Some(backups) = &self.backups {
             writeln!(f, "\n[backups]\nstorage = \"{}\"", backups.storage)?;
             optional(f, "region", backups.region.as_ref())?;
             optional(f, "key_file", backups.key_file.as_ref())?;
+            optional(f, "endpoint", backups.endpoint.as_ref())?;
+            optional(f, "claim", backups.claim.as_ref())?;
+            optional(f, "credentials_secret", backups.credentials_secret.as_ref())?;
+            optional(f, "key_secret", backups.key_secret.as_ref())?;
         }
         self.temporal.iter().try_for_each(|one| temporal(f, one))
     }
@@ -60,6 +67,20 @@ fn site(f: &mut Formatter<'_>, site: &Site) -> fmt::Result {
         "initial_failover_version = {}",
         site.initial_failover_version
     )
+}
+
+fn kubernetes(f: &mut Formatter<'_>, section: &Kubernetes) -> fmt::Result {
+    writeln!(f, "\n[kubernetes]\nimage = \"{}\"", section.image)?;
+    writeln!(f, "chart = {}", json!(section.chart))?;
+    writeln!(f, "\n[kubernetes.releases]")?;
+    section.releases.iter().try_for_each(|(name, release)| {
+        let context = json!(release.context);
+        let namespace = &release.namespace;
+        writeln!(
+            f,
+            "{name} = {{ context = {context}, namespace = \"{namespace}\" }}"
+        )
+    })
 }
 
 fn temporal(f: &mut Formatter<'_>, temporal: &Temporal) -> fmt::Result {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Need, Step, Steps};
-use crate::pair::{authorities::GATEWAY, observed::Observed};
+use crate::pair::{authorities::GATEWAY, helm_commands::run_lines, observed::Observed};
 
 impl Steps<'_> {
     pub(super) fn for_connected_gateways(&self, observed: &Observed) -> Option<Step> {
@@ -16,8 +16,8 @@ impl Steps<'_> {
     pub(in crate::pair) fn for_vanished_gateways(&self, observed: &Observed) -> Option<Step> {
         let names = self.outdated_gateways(observed, false)?;
         let text = format!(
-            "{names} had older files, and stopped calling the sites: {}. The sites forget a gateway an \
-             hour after its last call",
+            "{names} had older files, and stopped calling the sites, which forget a gateway an hour \
+             after its last call: {}",
             self.gateway_copy()
         );
         Some(Step::new(GATEWAY, text))
@@ -45,6 +45,13 @@ impl Steps<'_> {
     }
 
     fn gateway_copy(&self) -> String {
+        if self.description.kubernetes.is_some() {
+            let sites = self.description.sites.iter().map(|site| site.name.as_str());
+            let releases = sites
+                .chain([GATEWAY])
+                .filter_map(|name| self.commands(name));
+            return run_lines(&Vec::from_iter(releases.map(|it| it.apply_secrets())));
+        }
         if self.description.helm {
             return "apply the secrets of their site".to_owned();
         }

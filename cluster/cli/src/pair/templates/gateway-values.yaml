@@ -1,5 +1,6 @@
 gateway:
   enabled: true
   clusters: @frontends@
+  @gateway_service@
   tls: { secretName: @name@-gateway-tls, requireClientAuth: true }
   clusterTls: { secretName: @name@-gateway-cluster-tls, revocationList: true }

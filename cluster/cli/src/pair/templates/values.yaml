@@ -1,8 +1,10 @@
 # Cluster @name@, generated from pair.toml. It needs the secrets in secrets.json.
+@digest@
 server:
+  @image@
   replicaCount: 2
   frontend:
-    service: { type: LoadBalancer }    # @host@ must lead here
+    service: { type: LoadBalancer@dns_annotation@ }    # @host@ must lead here
   config:
     persistence:
       numHistoryShards: @shards@    # fixed for this database
@@ -20,6 +22,7 @@ server:
       clusterInformation:
         "@name@": { initialFailoverVersion: @version@, rpcAddress: "@host@:7233" }
   @archival@
+  @backups@
   tls:
     frontend: { secretName: @name@-frontend-tls, requireClientAuth: true, revocationList: true }
     peer: { secretName: @name@-peer-tls, revocationList: true }
