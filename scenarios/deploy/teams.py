@@ -132,7 +132,7 @@ class SharedPair(RunningPair):
             self.client("billing-workers", source).replace("gateway.example.com:7240", "east.example.com:7233") for source in (self.pair, old)
         )
         wait_for("east serves", lambda: meridian(f"namespace describe -n billing {current}"))
-        require_failure(f"namespace describe -n billing {revoked}", 1, "evoked")
+        require_failure(f"namespace describe -n billing {revoked}", 4, "closed the connection")
         assert "older than one that was in use before" in self.log("east")
         self.copy(*NAMES)
         wait_for("the pair is armed", lambda: meridian(f"pair apply --dir {self.pair}"))
