@@ -1,5 +1,6 @@
 # Two replicating clusters for development, each with PostgreSQL, the console and Temporal's Web UI,
-# behind a gateway and HAProxy. See docs/guides/containers.md.
+# behind a gateway and HAProxy, and a witness. See docs/guides/containers.md.
+#   docker compose --profile armed up --detach
 name: meridian
 
 x-meridian: &meridian
@@ -10,6 +11,7 @@ x-meridian: &meridian
   volumes:
     - certs:/var/lib/meridian:ro
     - ./cluster.yaml:/etc/meridian/cluster.yaml:ro
+    - ./witness-settings.yaml:/etc/meridian/witness-settings.yaml:ro
 
 x-server: &server
   <<: *meridian
@@ -22,6 +24,7 @@ x-server: &server
 
 x-server-environment: &server-environment
   TEMPORAL_SERVER_CONFIG_FILE_PATH: /etc/meridian/cluster.yaml
+  LIVE_SETTINGS: /etc/meridian/witness-settings.yaml
   SKIP_DEFAULT_NAMESPACE_CREATION: "true"
   POSTGRES_PWD: &password ${POSTGRES_PASSWORD:-meridian}
 
@@ -55,8 +58,19 @@ x-postgres: &postgres
 services:
   certs:
     <<: *meridian
-    command: certs issue --dir /var/lib/meridian --clusters west,east
+    command: certs issue --dir /var/lib/meridian --clusters west,east,witness
     volumes: [certs:/var/lib/meridian]
+
+  witness:
+    <<: *meridian
+    restart: on-failure
+    command: >-
+      witness --listen 0.0.0.0:7230 --data /var/lib/meridian/witness.db
+      --tls-cert /certs/witness.pem --tls-key /certs/witness.key --tls-client-ca /certs/ca.pem
+      --allow west,east
+    volumes: [witness:/var/lib/meridian, certs:/certs:ro]
+    depends_on:
+      certs: { condition: service_completed_successfully }
 
   west-db:
     <<: *postgres
@@ -124,6 +138,29 @@ services:
     volumes: [../haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro]
     ports: ["127.0.0.1:7433:7233"]
 
+  # These three register the namespace and arm its automatic failover. They are separate because the
+  # image has no shell. They need the profile, so that a plain `up` never changes a namespace.
+  register:
+    <<: *operator
+    profiles: [armed]
+    command: pair connect --also east:7237 --namespace ${NAMESPACE:-orders}
+    depends_on:
+      west-pairing: { condition: service_completed_successfully }
+      east-pairing: { condition: service_completed_successfully }
+  make-synchronous:
+    <<: *operator
+    profiles: [armed]
+    command: namespace update --namespace ${NAMESPACE:-orders} --durability sync
+    depends_on:
+      register: { condition: service_completed_successfully }
+  arm:
+    <<: *operator
+    profiles: [armed]
+    command: auto enable --namespace ${NAMESPACE:-orders}
+    depends_on:
+      make-synchronous: { condition: service_completed_successfully }
+      witness: { condition: service_started }
+
   # docker compose run --rm operator replication status
   operator:
     <<: *operator
@@ -132,5 +169,6 @@ services:
 
 volumes:
   certs:
+  witness:
   west-db:
   east-db:

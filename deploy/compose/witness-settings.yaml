@@ -1,3 +1,3 @@
-# The live settings that automatic-failover.yaml mounts.
+# The live settings of both clusters in compose.yaml.
 system.witnessAddress:
   - value: witness:7230

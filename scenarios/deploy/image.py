@@ -9,6 +9,7 @@ import subprocess
 import sys
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from scenarios.deploy.buildah import build_image
 from scenarios.deploy.console import check_console
@@ -28,6 +29,8 @@ from scenarios.deploy.sandbox import (
 from scenarios.harness.postgres import postgres_server
 
 ADDRESSES = {"west": "127.0.1.1", "east": "127.0.2.1"}
+# The services of the Compose profile `armed`, each of which waits for the one before.
+ARMING = ["register", "make-synchronous", "arm"]
 HEALTH_CHECKS = ["temporal operator cluster health", "tctl --address west:7233 workflow list", "nc -z west 7233"]
 
 
@@ -86,8 +89,12 @@ def check_ipv6(box: Sandbox, image: Image, database: dict[str, str]) -> None:
 
 
 def check_compose(box: Sandbox, image: Image) -> None:
-    compose = ["docker-compose", "-f", DEPLOY / "compose/compose.yaml", "-f", DEPLOY / "compose/automatic-failover.yaml", "--profile=operator"]
-    services = json.loads(run(*compose, "config", "--format=json"))["services"]
+    def services_with(*flags: object) -> Any:
+        return json.loads(run("docker-compose", "-f", DEPLOY / "compose/compose.yaml", *flags, "config", "--format=json"))["services"]
+
+    assert services_with("-f", DEPLOY / "compose/automatic-failover.yaml") == services_with()
+    services = services_with("--profile=operator", "--profile=armed")
+    assert set(services) - set(services_with()) == {"operator", *ARMING}
 
     def run_service(name: str, arguments: str = "") -> str:
         return run(*image.command(services[name].get("environment", {}), arguments.split() or services[name]["command"]))
@@ -104,11 +111,16 @@ def check_compose(box: Sandbox, image: Image) -> None:
         box.start(f"{name}-console", *image.command({**services[f"{name}-console"]["environment"], **network}))
     for name in ADDRESSES:
         run_service(f"{name}-pairing")
-    run_service("operator", "namespace register --namespace orders --clusters west,east")
+    for before, name in zip(["east-pairing", *ARMING], ARMING, strict=False):
+        assert services[name]["depends_on"][before]["condition"] == "service_completed_successfully"
+        run_service(name)
+    # A second `up` with the profile runs them again.
+    for name in ARMING:
+        run_service(name)
+    status = partial(run_service, "operator", "status --namespace orders -o json")
+    assert json.loads(wait_for("the pair is protected", status))["namespaces"][0]["current"] == "automatic"
     switch_over(partial(run_service, "operator"), "orders")
     assert json.loads(meridian("namespace describe -n orders --address 127.0.0.1:7440 -o json"))["active_cluster"] == "east"
-    run_service("operator", "namespace update --namespace orders --durability sync --address east:7237")
-    run_service("operator", "auto enable --namespace orders --wait 1m --address east:7237")
     for address in ADDRESSES.values():
         check_console(address, "orders", *(box.folder / "volume" / file for file in ("ca.pem", "operator.pem", "operator.key")))
 
