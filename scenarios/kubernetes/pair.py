@@ -138,7 +138,7 @@ class Jobs:
         self.cloud.node.cut_off([pod["status"]["podIP"] for pod in self.releases.pods("west")])
         self.releases.kubectl("west", "delete", "namespace", west, "--wait=false")
         self.cloud.database.drop("west")
-        wait_for("east takes over", lambda: self._active_cluster("east") == "east")
+        wait_for("east takes over", lambda: all(self._active_cluster("east", name) == "east" for name in ("orders", "billing")))
         self.active = "east"
         self._wait_for_calls()
         self.releases.kubectl("west", "wait", "--for=delete", f"namespace/{west}", "--timeout=5m")
@@ -191,8 +191,8 @@ class Jobs:
         wait_for(f"{namespace} exists", partial(self.cloud.kube.call, f"api/v1/namespaces/{namespace}"))
         self.cloud.claim_shared_volume(namespace, self.backups)
 
-    def _active_cluster(self, site: str) -> str:
-        return str(json.loads(meridian(f"namespace describe -n orders -o json {profile(self.pair, site)}"))["active_cluster"])
+    def _active_cluster(self, site: str, namespace: str = "orders") -> str:
+        return str(json.loads(meridian(f"namespace describe -n {namespace} -o json {profile(self.pair, site)}"))["active_cluster"])
 
     def _wait_for_calls(self) -> None:
         before = len(application.entries(self.record, "payment"))
