@@ -51,11 +51,12 @@ need_tests() {
 # seed_target FOLDER: starts another target folder with the libraries that the main one has built.
 # A build in the main folder would replace $DEBUG_BIN, and lock out the stages that call cargo.
 seed_target() {
-  [ ! -d "$1/debug" ] && [ -d "$CARGO_TARGET_DIR/debug/deps" ] || return 0
+  [ ! -d "$1/debug" ] && [ -d "$CARGO_TARGET_DIR/debug/build" ] || return 0
   rm -rf "$1/partial"
-  mkdir -p "$1/partial/deps"
-  cp -a "$CARGO_TARGET_DIR"/debug/{.fingerprint,build} "$1/partial"
-  cp -a "$CARGO_TARGET_DIR"/debug/deps/*.* "$1/partial/deps"
+  mkdir -p "$1/partial"
+  # Leaves out the linked programs, which are large. The POSIX format keeps the exact times that cargo compares.
+  (cd "$CARGO_TARGET_DIR/debug" && find build -type f -executable -size +20M ! -name '*.*' ! -name 'build?script*' |
+    tar --create --format=posix --exclude-from=- build) | tar --extract --directory "$1/partial"
   mv "$1/partial" "$1/debug"
 }
 
@@ -122,18 +123,18 @@ need_python() { pip_install -r scenarios/python/requirements.txt; }
 
 need_deploy_packages() { pip_install -r scenarios/deploy/requirements.txt; }
 
-# The TypeScript SDK and tsc. The SDK needs Node.js 20, and Debian 12 has 18.
+# The TypeScript SDK and tsc.
 need_node_packages() {
-  if ! { command -v npm && node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; } >/dev/null; then
-    conda_install nodejs 22.22.3 node
-    conda_install nodejs 22.22.3 npm
+  if ! { command -v npm && node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; } >/dev/null; then
+    conda_install nodejs 26.10.0 node
+    conda_install nodejs 26.10.0 npm
   fi
   python3 -c 'from scenarios.trial import workers; workers.install_node_packages()'
 }
 
 need_style_tools() {
   pip_install -r scenarios/console/requirements.txt -r scenarios/deploy/requirements.txt \
-    -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1
+    -r scenarios/comparison/requirements.txt ruff==0.17.9 mypy==2.5.0
   conda_install shellcheck 0.11.0 shellcheck
   conda_install actionlint 1.7.12 actionlint
   need_node_packages
@@ -144,14 +145,15 @@ need_cargo_deny() { conda_install cargo-deny 0.19.0 cargo-deny; }
 need_temporal_server() { python3 -c 'from scenarios.compat import servers; servers.temporal_server()'; }
 
 need_opensearch() {
-  command -v java >/dev/null || apt_install default-jre-headless
+  conda_unpack openjdk 17 java
   conda_unpack opensearch 2.19.1 opensearch
 }
 
 need_search_engines() {
   local version
-  pip_install botocore==1.45.8
+  pip_install botocore==1.45.15
   command -v mvn >/dev/null || apt_install maven default-jre-headless
+  conda_unpack openjdk 17 java
   for version in 2.19.1 3.5.0; do conda_unpack opensearch "$version" opensearch; done
   for version in 7.17.28 8.15.5; do
     [ -x "$CACHE/tools/elasticsearch-$version/bin/elasticsearch" ] || mvn --quiet dependency:unpack \
@@ -188,7 +190,7 @@ need_cassandra_tests() { build_with_cassandra test -p schema-cassandra --feature
 need_cassandra_server() { build_with_cassandra build --features cassandra; }
 
 need_object_stores() {
-  pip_install botocore==1.45.8 gcp-storage-emulator==2026.7.19
+  pip_install botocore==1.45.15 gcp-storage-emulator==2026.7.19
   conda_install minio-server 2025.01.20 minio
   need_faketime
 }

@@ -12,7 +12,7 @@ check_rustfmt() {
 }
 # As a file, which also checks that the scripts still run in that form.
 check_links() { "$PYTHON" scenarios/manual/links.py; }
-check_ruff() { linted_files '*.py' | xargs -r -d '\n' "$PYTHON" -m ruff check --quiet --no-cache --target-version py311; }
+check_ruff() { linted_files '*.py' | xargs -r -d '\n' "$PYTHON" -m ruff check --quiet --no-cache --target-version py314; }
 check_shellcheck() { linted_files '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources; }
 
 check_actionlint() { linted_files '.github/workflows/*' | xargs -r -d '\n' actionlint; }

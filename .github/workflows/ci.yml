@@ -29,7 +29,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # The Rust release is pinned here, because a newer clippy has new warnings.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The stages create network and mount namespaces.
       options: --privileged --init
     timeout-minutes: 120

@@ -14,6 +14,10 @@ static P521: [&dyn SignatureVerificationAlgorithm; 3] =
     [&p521::SHA512, &p521::SHA384, &p521::SHA256];
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum key exchange, but aws-lc takes long to build"
+    )]
     let ring = ring::default_provider();
     let known = ring.signature_verification_algorithms;
     // The scheme comes last, so that a peer chooses it only for a P-521 key.

@@ -5,7 +5,7 @@
 # docs/guides/containers.md shows how to package an existing binary instead.
 ARG ROOTFS=compiled
 
-FROM docker.io/library/rust:1.95-bookworm AS compiled
+FROM docker.io/library/rust:1.100-bookworm AS compiled
 RUN rustup component add llvm-tools
 WORKDIR /source
 COPY . .

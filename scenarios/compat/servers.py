@@ -30,7 +30,7 @@ def in_environment(requirements: Path = ROOT / "scenarios/python/requirements.tx
     for name in [name for name in os.environ if name.startswith("TEMPORAL_") and name != "TEMPORAL_CLI"]:
         del os.environ[name]
     os.environ["TEMPORAL_CONFIG_FILE"] = os.devnull
-    lacks(sys.version_info < (3, 11), f"Python 3.11 or newer, this is {sys.version.split()[0]}")
+    lacks(sys.version_info < (3, 14), f"Python 3.14 or newer, this is {sys.version.split()[0]}")
     if missing := [package for package in packages if not importlib.util.find_spec(package)]:
         python = CACHE / "venv/bin/python"
         lacks(Path(sys.executable) == python, f"the package {missing[0]}; run `{python} -m pip install -r {requirements}`")

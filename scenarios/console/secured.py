@@ -102,7 +102,7 @@ class SecuredCluster(Cluster):
         done = self.run(*arguments, "--output", "json", token=token)
         return json.loads(process.output_of(done) or "null")
 
-    def connect(self, peer: "SecuredCluster", *flags: str) -> None:
+    def connect(self, peer: SecuredCluster, *flags: str) -> None:
         self.command("cluster", "upsert", "--frontend-address", peer.peer_address, *flags)
 
     def active_cluster(self, namespace: str) -> str:

@@ -20,7 +20,7 @@ exec cp "$1" "$2" "$HOSTS/${3%:}/"
 
 
 class Host:
-    def __init__(self, network: "Network", name: str, number: int) -> None:
+    def __init__(self, network: Network, name: str, number: int) -> None:
         self.network, self.name, self.address = network, name, f"{SUBNET}.{number}"
         self.home = network.box.folder / "hosts" / name
         self.home.mkdir(parents=True)

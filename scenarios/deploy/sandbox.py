@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from scenarios.harness import process
 from scenarios.harness.process import Processes
@@ -22,7 +22,6 @@ ROOT = Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
 MERIDIAN = os.environ["MERIDIAN_BIN"]
 LOGS = Path(os.environ["WORK"])
-T = TypeVar("T")
 
 
 def run(*command: object, **options: Any) -> str:
@@ -41,7 +40,7 @@ def get(url: str) -> str:
         return response.read().decode()
 
 
-def wait_for(what: str, poll: Callable[[], T]) -> T:
+def wait_for[T](what: str, poll: Callable[[], T]) -> T:
     """Polls until the result is true. A failed command or connection counts as false."""
     result = block_until(what, poll, seconds=150, every=1, retry_on=(AssertionError, OSError))
     print(f"ok: {what}")

@@ -124,7 +124,7 @@ class Workflow:
         request_id = f"start-{self.cluster.name}"
         return {**self.namespace, **self.definition, "requestId": request_id, **options}
 
-    def start(self, **options: object) -> "Workflow":
+    def start(self, **options: object) -> Workflow:
         """Starts the workflow."""
         started = self.cluster.call("StartWorkflowExecution", self.start_request(**options))
         self.run_id = started["runId"]
@@ -141,13 +141,13 @@ class Workflow:
         """Takes a task and returns the request fields that identify it."""
         return {**self.namespace, "taskToken": self.take(kind)["taskToken"]}
 
-    def decide(self, *commands: Json, **options: object) -> "Workflow":
+    def decide(self, *commands: Json, **options: object) -> Workflow:
         """Takes a workflow task and completes it."""
         request = {**self.token("Workflow"), "commands": list(commands), **options}
         self.cluster.call("RespondWorkflowTaskCompleted", request)
         return self
 
-    def schedule_activity(self, **options: object) -> "Workflow":
+    def schedule_activity(self, **options: object) -> Workflow:
         """Completes a workflow task with one activity."""
         activity: Json = {
             "activityId": "charge",
@@ -162,7 +162,7 @@ class Workflow:
         """Returns the request that sends a signal."""
         return {**self.target, "signalName": name, "requestId": name, "input": payloads(name)}
 
-    def signal(self, name: str) -> "Workflow":
+    def signal(self, name: str) -> Workflow:
         """Sends a signal."""
         self.cluster.call("SignalWorkflowExecution", self.signal_request(name))
         return self
@@ -171,7 +171,7 @@ class Workflow:
         """Returns the events of the current run."""
         return list(cluster.call("GetWorkflowExecutionHistory", self.selector)["history"]["events"])
 
-    def keep_description(self) -> "Workflow":
+    def keep_description(self) -> Workflow:
         """Records the pending work that DescribeWorkflowExecution reports."""
         keys = [
             "executionConfig",
@@ -189,7 +189,7 @@ class Workflow:
         recorded["executionConfig"] = {key: value for key, value in config.items() if value != "0s"}
         return self
 
-    def later_decide(self, task: Json, *commands: Json, **options: object) -> "Workflow":
+    def later_decide(self, task: Json, *commands: Json, **options: object) -> Workflow:
         """Records that a worker completes the first workflow task that matches `task`."""
         self.sample.later_poll(
             "Workflow", self.queue, task, {"commands": list(commands), **options}
@@ -200,7 +200,7 @@ class Workflow:
         """Records that the workflow completes in the first workflow task that matches `task`."""
         self.later_decide(task, command("COMPLETE_WORKFLOW_EXECUTION")).ends("COMPLETED")
 
-    def later_wake(self) -> "Workflow":
+    def later_wake(self) -> Workflow:
         """Records a signal, which gives an idle workflow a task."""
         self.sample.later("SignalWorkflowExecution", self.signal_request("wake"))
         return self

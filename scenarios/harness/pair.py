@@ -3,14 +3,12 @@
 import asyncio
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from scenarios.harness.cluster import Cluster
 
-C = TypeVar("C", bound=Cluster)
 
-
-class Pair(Generic[C]):
+class Pair[C: Cluster]:
     """A test swaps `active` and `standby` when it moves its namespace. `clusters` keeps its order.
 
     As a context manager, the pair kills both clusters on exit.

@@ -3,16 +3,14 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 # Seconds that one condition or command may take with debug builds on a busy machine.
 TIMEOUT = 120
 
-T = TypeVar("T")
 Errors = tuple[type[Exception], ...]
 
 
-async def until(
+async def until[T](
     description: str,
     condition: Callable[[], Awaitable[T]],
     *,
@@ -35,7 +33,7 @@ async def until(
         await asyncio.sleep(every)
 
 
-def block_until(
+def block_until[T](
     description: str,
     condition: Callable[[], T],
     *,

@@ -65,7 +65,7 @@ class Site:
         [found] = [n["completeness"] for n in self.cli("replication", "status")["namespaces"]]
         require(found["checked_runs"] >= runs, f"{self.name} compared {found['checked_runs']} runs, not {runs}")
 
-    def set_link(self, peer: "Site", *flags: str) -> None:
+    def set_link(self, peer: Site, *flags: str) -> None:
         self.cli("cluster", "upsert", "--frontend-address", peer.address, *flags)
 
     def http(self, path: str, body: object = None) -> tuple[int, Any]:

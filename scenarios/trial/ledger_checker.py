@@ -32,7 +32,7 @@ class Execution:
     activity_id: str
 
     @staticmethod
-    def parse(line: str) -> "Execution":
+    def parse(line: str) -> Execution:
         name, run_id, activity_id = line.split()
         kind, workflow_id, key = name.split(":")
         return Execution(kind, workflow_id, key, run_id, activity_id)

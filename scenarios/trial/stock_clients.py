@@ -32,7 +32,7 @@ class StockClient:
         self.responses: dict[str, asyncio.Future[dict[str, Any]]] = {}
 
     @classmethod
-    async def start(cls, deployment: Deployment, sdk: str, program: list[str]) -> "StockClient":
+    async def start(cls, deployment: Deployment, sdk: str, program: list[str]) -> StockClient:
         line = [*program, deployment.address, "certs", TASK_QUEUE]
         pipe = asyncio.subprocess.PIPE
         with (deployment.folder / f"client-{sdk}.log").open("ab") as log:

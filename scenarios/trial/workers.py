@@ -27,7 +27,7 @@ def _build_java(name: str, folder: Path) -> list[str]:
     resolve = ["mvn", "--quiet", "--batch-mode", "dependency:build-classpath", f"-Dmdep.outputFile={listing}"]
     subprocess.run(resolve, cwd=HERE / "java", stdout=sys.stderr, check=True)
     classpath = f"{folder}{os.pathsep}{listing.read_text()}"
-    subprocess.run(["javac", "-cp", classpath, "-d", folder, HERE / f"java/{name}.java"], stdout=sys.stderr, check=True)
+    subprocess.run(["javac", "--release", "25", "-cp", classpath, "-d", folder, HERE / f"java/{name}.java"], stdout=sys.stderr, check=True)
     # The optimising compiler would compete with the servers for the cores.
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", classpath, name]
 

@@ -13,6 +13,7 @@ from scenarios.harness.process import Process, spawn, stop_or_kill, wait_for_out
 
 START_SECONDS = 240
 JVM_OPTIONS = "-Xms768m -Xmx768m -XX:-AlwaysPreTouch -XX:TieredStopAtLevel=1"
+JAVA_17 = Path.home() / ".cache/meridian/tools/openjdk-17/lib/jvm"
 # Both products refuse to run as root.
 USER = "nobody" if os.geteuid() == 0 else None
 
@@ -35,12 +36,13 @@ class Engine:
         if self.product == "elasticsearch":
             self.settings["xpack.security.enabled"] = False
         (self.home / "plugins").mkdir(exist_ok=True)
-        # OpenSearch 3 needs the Java of its conda-forge package. The others need Java 17.
+        # OpenSearch 3 needs the Java of its conda-forge package. The others need Java 17, whose security
+        # manager later releases have removed.
         packaged = installation.parents[1] / "lib/jvm"
         if packaged.exists() and any(self.home.glob("lib/opensearch-3.*")):
             java = Path(shutil.copytree(packaged, folder / "java", ignore_dangling_symlinks=True))
         else:
-            java = Path(shutil.which("java") or "java").resolve().parents[1]
+            java = Path(shutil.copytree(JAVA_17, folder / "java", ignore_dangling_symlinks=True))
         prefix = "ES" if self.product == "elasticsearch" else "OPENSEARCH"
         self.environment = {
             "PATH": os.defpath,

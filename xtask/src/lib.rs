@@ -11,6 +11,9 @@ pub mod tidy;
 
 use std::path::PathBuf;
 
+// Makes `cargo xtask` share the build of its dependencies with the tests.
+use xtask_features as _;
+
 /// The workspace's root folder.
 pub fn root() -> PathBuf {
     let here = PathBuf::from(env!("CARGO_MANIFEST_DIR"));

@@ -355,7 +355,7 @@ proptest! {
         let spec = Spec::new(spec).expect("is valid");
         let after = from + shift;
         let fits = |second: i64| {
-            let clock = Instant::from_second(second).unwrap().to_zoned(spec.zone.clone());
+            let clock = Instant::from_second(second).unwrap().to_zoned_datetime(spec.zone.clone());
             let has = |ranges: &[Range], value: i8| ranges.iter().any(|r| {
                 let (value, end) = (i32::from(value), r.end.max(r.start));
                 (r.start..=end).contains(&value) && (value - r.start) % r.step.max(1) == 0

@@ -178,21 +178,32 @@ impl Builder<'_> {
                 return Err(wrong("lists and maps are nested too deeply"));
             }
             let (content, anchor) = match event {
-                Event::Scalar(text, style, anchor, tag) => {
-                    (scalar(&text, style, tag.as_deref()).map_err(wrong)?, anchor)
-                }
-                Event::SequenceStart(_, anchor, _) => {
+                Event::Scalar {
+                    value,
+                    style,
+                    anchor_id,
+                    tag,
+                    ..
+                } => (
+                    scalar(&value, style, tag.as_deref()).map_err(wrong)?,
+                    anchor_id,
+                ),
+                Event::SequenceStart { anchor_id, .. } => {
                     let items = std::iter::from_fn(|| self.node(depth + 1).transpose());
-                    (Content::List(items.collect::<Result<_, _>>()?), anchor)
+                    (Content::List(items.collect::<Result<_, _>>()?), anchor_id)
                 }
-                Event::MappingStart(_, anchor, _) => (Content::Map(self.map(depth + 1)?), anchor),
-                Event::Alias(anchor) => {
-                    let node = self.anchors.get(&anchor).cloned();
+                Event::MappingStart { anchor_id, .. } => {
+                    (Content::Map(self.map(depth + 1)?), anchor_id)
+                }
+                Event::Alias { anchor_id, .. } => {
+                    let node = self.anchors.get(&anchor_id).cloned();
                     let node = node.ok_or_else(|| wrong("an alias cannot be inside its anchor"))?;
                     self.count_copy(&node, depth).map_err(wrong)?;
                     (node.content, 0)
                 }
-                Event::SequenceEnd | Event::MappingEnd | Event::StreamEnd => break,
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } | Event::StreamEnd { .. } => {
+                    break;
+                }
                 _ => continue,
             };
             let node = Node { line, content };
@@ -279,7 +290,8 @@ pub(crate) fn float(text: &str) -> Option<f64> {
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Content, &'static str> {
     let core_tag = tag.and_then(Tag::core_suffix);
     let is_typed = matches!(core_tag, Some("int" | "float" | "bool"));
-    let is_plain = is_typed || style == ScalarStyle::Plain && core_tag != Some("str");
+    let is_plain =
+        is_typed || matches!(style, ScalarStyle::Plain { .. }) && core_tag != Some("str");
     let is_null = is_plain && means_null(text);
     if is_null && tag.is_some() && core_tag.is_none() {
         return Err("YAML reads a value that starts with `!` as a tag; quote the value");

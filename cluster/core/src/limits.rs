@@ -75,7 +75,7 @@ impl MutableState {
     }
 
     /// Why the worker should continue the run as new, if it should.
-    pub(crate) fn suggests_continue_as_new(&self, limits: &Limits) -> SmallVec<[i32; 4]> {
+    pub(crate) fn suggests_continue_as_new(&self, limits: &Limits) -> SmallVec<i32, 4> {
         let mut reasons = SmallVec::new();
         if self.execution_info.history_size >= limits.history_size_suggest_continue_as_new {
             reasons.push(SuggestContinueAsNewReason::HistorySizeTooLarge.into());

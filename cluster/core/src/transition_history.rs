@@ -25,7 +25,7 @@ const TOMBSTONES_MAX: usize = 16;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TransitionHistory {
     /// The last transition of each failover version, oldest first.
-    last: SmallVec<[(FailoverVersion, i64); 1]>,
+    last: SmallVec<(FailoverVersion, i64), 1>,
     /// Whether state changed since without a transition.
     is_broken: bool,
     /// The last transition before the latest break.

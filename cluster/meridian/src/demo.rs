@@ -59,7 +59,7 @@ async fn start_workflows(clients: Vec<Client>) {
         ..Script::default()
     };
     let input = script.input(INPUT_BYTES);
-    for count in 0u32.. {
+    for count in 0..=u32::MAX {
         let id = format!("order-{}", uuid::Uuid::new_v4());
         for client in &clients {
             if client.start(&id, &id, &input).await.is_ok() {

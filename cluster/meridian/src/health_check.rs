@@ -109,7 +109,7 @@ impl Program {
         match outcome.context("the server did not respond").flatten() {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
-                cluster_cli::fail_with_excerpt(&error);
+                let _ = cluster_cli::fail_with_excerpt(&error);
                 ExitCode::FAILURE
             }
         }

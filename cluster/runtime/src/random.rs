@@ -4,7 +4,7 @@
 use std::{cell::RefCell, fmt, sync::Arc};
 
 use parking_lot::Mutex;
-use rand::{RngCore, SeedableRng, rngs::SmallRng};
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 use uuid::Uuid;
 
 thread_local! {

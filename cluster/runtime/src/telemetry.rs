@@ -244,19 +244,31 @@ impl Metrics {
 
     family!(
         /// Counters distinguished by labels.
-        counters, Counter, IntCounterVec, opts
+        counters,
+        Counter,
+        IntCounterVec,
+        opts
     );
     family!(
         /// Whole-numbered gauges distinguished by labels.
-        gauges, Gauge, IntGaugeVec, opts
+        gauges,
+        Gauge,
+        IntGaugeVec,
+        opts
     );
     family!(
         /// Gauges with fractions distinguished by labels.
-        float_gauges, FloatGauge, GaugeVec, opts
+        float_gauges,
+        FloatGauge,
+        GaugeVec,
+        opts
     );
     family!(
         /// Latency histograms in seconds ([`LATENCY_BUCKETS`]) distinguished by labels.
-        latencies, Histogram, HistogramVec, latency_opts
+        latencies,
+        Histogram,
+        HistogramVec,
+        latency_opts
     );
 
     /// A histogram with upper bounds of its own, distinguished by labels.

@@ -199,7 +199,7 @@ impl Host {
         if after >= before {
             total.fetch_add(after - before, Ordering::Relaxed);
         } else {
-            let _ = total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
+            let _ = total.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
                 Some(n.saturating_sub(before - after))
             });
         }

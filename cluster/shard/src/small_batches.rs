@@ -67,7 +67,8 @@ fn unpack(row: &HistoryNode) -> Option<Vec<HistoryNode>> {
     let (entries, mut rest) = rest.split_at_checked(length.into())?;
     let mut batches = Vec::new();
     let mut node_id = row.node_id;
-    for mut entry in entries.chunks_exact(ENTRY_BYTES) {
+    for entry in entries.as_chunks::<ENTRY_BYTES>().0 {
+        let mut entry = &entry[..];
         let next_node_id = node_id.checked_add(entry.get_u16().into())?;
         let data = rest.split_off(..usize::from(entry.get_u16()))?;
         batches.push(HistoryNode {

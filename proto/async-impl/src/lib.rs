@@ -11,8 +11,8 @@
 use proc_macro::TokenStream;
 use quote::{format_ident, quote};
 use syn::{
-    Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, Lifetime, Receiver, ReturnType, Signature,
-    Type, TypeReference, parse_macro_input, parse_quote,
+    Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, Lifetime, Receiver, ReceiverKind,
+    ReturnType, Signature, Type, TypeReference, parse_macro_input, parse_quote,
     visit_mut::{self, VisitMut},
 };
 
@@ -28,7 +28,7 @@ pub fn async_impl(options: TokenStream, item: TokenStream) -> TokenStream {
 }
 
 fn expand(mut block: ItemImpl) -> syn::Result<TokenStream> {
-    let path = block.trait_.as_ref().map(|(_, path, _)| path);
+    let path = block.trait_.as_ref().map(|(path, _)| path);
     let Some(implemented) = path.and_then(|path| path.segments.last()) else {
         let message = "expected `impl Trait for Type`";
         return Err(Error::new_spanned(block.self_ty, message));
@@ -59,7 +59,8 @@ fn expand(mut block: ItemImpl) -> syn::Result<TokenStream> {
 /// Returns the private method that holds the body. All its borrows have the lifetime `'call`.
 fn boxing_method(method: &ImplItemFn, name: &Ident) -> syn::Result<ImplItemFn> {
     let receiver = method.sig.receiver();
-    let borrows_self = receiver.is_some_and(|receiver| receiver.reference.is_some());
+    let borrows_self =
+        receiver.is_some_and(|receiver| matches!(receiver.kind, ReceiverKind::Reference(..)));
     if !borrows_self || !method.sig.generics.params.is_empty() {
         let message = "the method must borrow `self` and not be generic; use `#[async_trait]`";
         return Err(Error::new_spanned(&method.sig, message));
@@ -154,7 +155,7 @@ struct LifetimeNamer<F> {
 
 impl<F: FnMut() -> Lifetime> VisitMut for LifetimeNamer<F> {
     fn visit_receiver_mut(&mut self, receiver: &mut Receiver) {
-        if let Some((_, lifetime)) = &mut receiver.reference {
+        if let ReceiverKind::Reference(_, lifetime, _) = &mut receiver.kind {
             lifetime.get_or_insert_with(&mut self.next_lifetime);
         }
     }

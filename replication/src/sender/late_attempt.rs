@@ -32,6 +32,10 @@ pub(super) async fn add_version(
     }
     // No state is older than this one, so no receiver takes it over.
     let empty_state = |run: &MutableState| {
+        // If this cluster ended the activity itself, that event is the evidence.
+        if run.last_version() <= row.task.version {
+            return None;
+        }
         let history = run.versions.current();
         Some(SyncActivityTaskAttributes {
             namespace_id: run.key.namespace_id.to_string(),
@@ -43,8 +47,6 @@ pub(super) async fn add_version(
             start_version,
             ..Default::default()
         })
-        // If this cluster ended the activity itself, that event is the evidence.
-        .filter(|_| row.task.version < run.last_version())
     };
     let state = hydrate::present(shard.read(&row.run, empty_state).await)?.flatten();
     Ok(state.map(|state| {

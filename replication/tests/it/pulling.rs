@@ -423,7 +423,7 @@ async fn attempts_count_on_over_streams_that_are_renewed() {
     ]))
     .await;
     let serve = async {
-        for other in 2.. {
+        for other in 2..1_000_000 {
             let mut stream = world.opened.recv().await.unwrap();
             stream.send(vec![task(1, "down")], 2).await;
             stream.send(vec![task(other, "a")], other + 1).await;

@@ -3,13 +3,6 @@
 
 import * as restate from "@restatedev/restate-sdk";
 
-// The SDK calls this function, which Node.js 20 does not have.
-Promise.withResolvers ??= () => {
-  const resolvers = {};
-  resolvers.promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }));
-  return resolvers;
-};
-
 // The size of a workflow's result in `meridian bench`.
 const RESULT = "x".repeat(64);
 

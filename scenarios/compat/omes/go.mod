@@ -1,6 +1,6 @@
 module omes
 
-go 1.26.5
+go 1.27
 
 require (
 	github.com/temporalio/omes v0.0.0-20260915193711-9667582a3051

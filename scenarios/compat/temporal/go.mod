@@ -1,6 +1,6 @@
 module temporal
 
-go 1.26.8
+go 1.27
 
 require (
 	go.temporal.io/api v1.63.5

@@ -144,7 +144,11 @@ async fn serve<B: BodyExt<Data = Bytes>>(
     }
     let fails = || random.part() < traffic.lock().failure_rate;
     let result = match body.filter(|_| !fails()) {
-        Some(body) => Some(objects.call(&head.method, &head.uri, body)).filter(|_| !fails()),
+        Some(body) => {
+            // The request takes effect even if its response is lost.
+            let response = objects.call(&head.method, &head.uri, body);
+            (!fails()).then_some(response)
+        }
         None => None,
     };
     let (status, body) = match result {

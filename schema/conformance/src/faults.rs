@@ -173,7 +173,7 @@ impl ExecutionStore for FaultyStore {
         }
         let left = &self.faults.failing_loads;
         let one_less = |n: usize| n.checked_sub(1);
-        let fails = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less);
+        let fails = left.try_update(Ordering::SeqCst, Ordering::SeqCst, one_less);
         unavailable_if(fails.is_ok() || self.faults.is_locked(&key.workflow_id))?;
         let mut found = self.execution.run_load(shard, key).await?;
         if let Some(run) = &mut found

@@ -103,7 +103,7 @@ fn parse(url: &str) -> Option<Intercept> {
     let url = url
         .trim()
         .replacen('@', "%40", url.matches('@').count().saturating_sub(1));
-    let matcher = Matcher::builder().http(url).build();
+    let matcher = Matcher::builder().http(url).build_lossy();
     let proxy = matcher.intercept(&Uri::from_static("http://any"))?;
     let is_http = matches!(proxy.uri().scheme_str(), Some("http" | "https"));
     (is_http || is_socks(&proxy)).then_some(proxy)

@@ -20,7 +20,8 @@ async fn printed(server: &Server, line: &str) -> String {
         said,
         now: Box::new(SystemTime::now),
     };
-    run_inside(line.split(' ').map(String::from), inside).await;
+    // The callers check only the text.
+    let _ = run_inside(line.split(' ').map(String::from), inside).await;
     Vec::from_iter(std::iter::from_fn(|| lines.try_recv().ok())).join("\n")
 }
 

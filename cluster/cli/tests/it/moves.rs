@@ -264,7 +264,7 @@ async fn what_the_operator_promises_and_accepts_reaches_the_server() {
     })
     .await;
     let options = ["--max-pause", "200ms", "--accept-unknown", "--dry-run"];
-    run(&server, "switchover", &options).await.expect("a code");
+    let _ = run(&server, "switchover", &options).await.expect("a code");
     let asked = server.asked().expect("asked");
     let pause = asked.max_pause.unwrap_or_default();
     assert_eq!((pause.seconds, pause.nanos), (0, 200_000_000));

@@ -140,7 +140,7 @@ fn add_item(key: &str, item: &Item, surface: &mut Surface) {
 }
 
 fn add_impl(key: &str, block: &ItemImpl, surface: &mut Surface) {
-    if let Some((_, implemented, _)) = &block.trait_ {
+    if let Some((implemented, _)) = &block.trait_ {
         add_trait(key, implemented, surface);
     }
     for item in &block.items {
@@ -204,7 +204,13 @@ fn field_list(fields: &Fields) -> String {
 /// Omits the names of the parameters, on which callers do not depend.
 fn function_type(signature: &Signature) -> String {
     let parameter_type = |input: &FnArg| match input {
-        FnArg::Receiver(receiver) => source_text(&receiver.ty),
+        FnArg::Receiver(receiver) => match &receiver.kind {
+            syn::ReceiverKind::Typed(_, ty) => source_text(ty),
+            syn::ReceiverKind::Reference(_, lifetime, mutable) => {
+                source_text(&quote::quote!(&#lifetime #mutable Self))
+            }
+            _ => "Self".to_owned(),
+        },
         FnArg::Typed(parameter) => source_text(&parameter.ty),
     };
     let parameters: Vec<_> = signature.inputs.iter().map(parameter_type).collect();

@@ -174,7 +174,7 @@ impl HistoryService for Named {
         }
         let left = self
             .losses
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |n| n.checked_sub(1));
         if left.is_ok() {
             return Err(status::shard_ownership_lost("elsewhere", self.name));
         }

@@ -3,7 +3,7 @@
 use cluster_runtime::Env;
 use proto_ids::Timestamp;
 use proto_messages::attributes::{self, SearchAttributeValue};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use schema_store::visibility::{VisibilityRecord, VisibilityStore, VisibilityWrite, query::Query};
 
 use crate::index::Index;

@@ -27,7 +27,7 @@ async fn writer() {
     };
     let store = schema_sql::open(Options::sqlite(path)).await.expect("open");
     let fence = acquire(&store).await;
-    for seq in 1.. {
+    for seq in 1..=i64::MAX {
         let mut batch = creation(fence, seq, "");
         let update = batch.updates.remove(0);
         for run in 0..RUNS {

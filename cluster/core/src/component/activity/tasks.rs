@@ -114,14 +114,14 @@ impl ActivityInfo {
     }
 
     /// All timeouts that apply now, earliest first.
-    pub fn deadlines(&self) -> SmallVec<[(Timestamp, Timeout); 4]> {
+    pub fn deadlines(&self) -> SmallVec<(Timestamp, Timeout), 4> {
         let kinds = [
             Timeout::ScheduleToStart,
             Timeout::ScheduleToClose,
             Timeout::StartToClose,
             Timeout::Heartbeat,
         ];
-        let mut found: SmallVec<[_; 4]> = kinds
+        let mut found: SmallVec<_, 4> = kinds
             .into_iter()
             .filter_map(|k| Some((self.deadline(k)?, k)))
             .collect();

@@ -160,7 +160,7 @@ async fn the_window_does_not_lengthen_the_pause_of_a_switchover() {
     east.connect(&west).await;
     replicate(&west).await;
     let load = async {
-        for n in 0.. {
+        for n in 0..=u32::MAX {
             start_workflow(&west, "orders", &n.to_string()).await;
             sleep(SENT).await;
         }

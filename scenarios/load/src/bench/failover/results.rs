@@ -113,7 +113,7 @@ impl FailoverBench {
                 percent(size.rest_cpu_percent.standby)
             )?;
             let mut table = Table::new();
-            table.load_preset(presets::UTF8_BORDERS_ONLY);
+            table.load_style(presets::UTF8_BORDERS_ONLY);
             table.set_header(["command", "median (s)", "max (s)", "failures"]);
             table.add_rows(size.commands.iter().map(Timing::row));
             writeln!(out, "{table}")?;
