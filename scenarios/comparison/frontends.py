@@ -112,9 +112,11 @@ async def warm_up(cluster: InteropCluster, listing: InteropCluster) -> int:
     return workflows
 
 
-async def bench(cluster: InteropCluster, workload: str, seconds: float, *options: str, namespace: str = NAMESPACE) -> dict[str, Any]:
-    """Runs the load generator and returns its report. Any failed call invalidates the run."""
-    command = [servers.meridian(), "bench", "--address", cluster.address, "--namespace", namespace, "--output", "json"]
+async def bench(
+    cluster: InteropCluster, workload: str, seconds: float, *options: str, namespace: str = NAMESPACE, through: str | None = None,
+) -> dict[str, Any]:
+    """Runs the load generator and returns its report. Any failed call invalidates the run. `through` is a gateway's address."""
+    command = [servers.meridian(), "bench", "--address", through or cluster.address, "--namespace", namespace, "--output", "json"]
     command += ["--workload", workload, "--warmup", "0s", "--duration", f"{round(seconds * 1000)}ms", *options]
     result = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False, env=cluster.environment)
     # The generator warns on standard error about workflows that stayed open. Its exit code is also 1 if all

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from statistics import median
 
-from scenarios.comparison import usage
+from scenarios.comparison import python_worker, usage
 from scenarios.comparison.cases import CaseFailed
 from scenarios.comparison.counts import WorkMeter
 from scenarios.comparison.frontends import NAMESPACE, bench
@@ -19,10 +19,13 @@ from scenarios.interop.clusters import NAMES, accepted
 Figures = dict[str, float]
 
 IN_FLIGHT = 64
+# As many activities as a Go worker runs by default.
+SLOW_IN_FLIGHT = 1_000
 IDLE_SECONDS = 10
 COUNTED_RATE = 100
 # By then, the timeouts have fired and the queues are trimmed.
 SETTLE_SECONDS = 20
+STORED_WORKFLOWS = 300
 FAN_OUT_WIDTHS = [190, 1900]
 FAN_OUT_ACTIVITIES = 3800
 
@@ -50,7 +53,7 @@ async def idle(pair: ProductionPair, _duration: float) -> Figures:
 
 async def one_activity(pair: ProductionPair, duration: float) -> Figures:
     before, meter = pair.runs(), meter_of(pair)
-    section = await bench(pair.active, "w2", duration, "--in-flight", str(IN_FLIGHT))
+    section = await bench(pair.active, "w2", duration, "--in-flight", str(IN_FLIGHT), through=pair.address)
     proportional = sum(usage.proportional_memory_mb(pid) for pid in pair.pids.values())
     await pair.wait_until_expired(before, section["total_workflows"])
     costs = cpu_ms(meter, section["total_workflows"])
@@ -68,11 +71,30 @@ async def counts(pair: ProductionPair, duration: float) -> Figures:
     if pair.active.is_temporal:
         return {}
     await accepted(pair.active, "namespace", "register", "-n", "counted", "--clusters", ",".join(NAMES), "--active-cluster", NAMES[0])
+    if pair.companions:
+        await accepted(pair.active, "namespace", "update", "-n", "counted", "--durability", "sync")
     await pair.standby.client("counted")
     meter = WorkMeter(pair)
-    section = await bench(pair.active, "w2", duration, "--rate", str(COUNTED_RATE), namespace="counted")
+    section = await bench(pair.active, "w2", duration, "--rate", str(COUNTED_RATE), namespace="counted", through=pair.address)
     await asyncio.sleep(SETTLE_SECONDS)
     return {name: count / section["total_workflows"] for name, count in sorted(meter.read().items())}
+
+
+async def stored(pair: ProductionPair, _duration: float) -> Figures:
+    """Measures the tables and indexes of closed workflows with JSON payloads. Temporal is left out, because it has two databases."""
+    if pair.active.is_temporal:
+        return {}
+    await accepted(pair.active, "namespace", "register", "-n", "stored")
+
+    def database_bytes() -> int:
+        pair.query(pair.active, "VACUUM FULL")
+        return int(pair.query(pair.active, "SELECT sum(pg_total_relation_size(relid)) FROM pg_stat_user_tables"))
+
+    client = await pair.active.client("stored")
+    before = database_bytes()
+    workflows = await python_worker.run_five_steps(client, STORED_WORKFLOWS)
+    await asyncio.sleep(SETTLE_SECONDS)
+    return {"kB for five steps": (database_bytes() - before) / workflows / 1000}
 
 
 @functools.cache
@@ -83,8 +105,9 @@ def go_program() -> Path:
 
 
 async def go_sdk(pair: ProductionPair, duration: float) -> Figures:
+    """The worker has its default options, and each activity takes a second."""
     before, meter = pair.runs(), meter_of(pair)
-    command = [str(go_program()), pair.active.address, NAMESPACE, str(IN_FLIGHT), f"{duration}s"]
+    command = [str(go_program()), pair.address, NAMESPACE, str(SLOW_IN_FLIGHT), f"{duration}s"]
     output = await asyncio.to_thread(subprocess.check_output, command, env=pair.active.environment)
     totals = json.loads(output)
     await pair.wait_until_expired(before, totals["workflows"])
@@ -99,7 +122,7 @@ async def fan_out(pair: ProductionPair, _duration: float) -> Figures:
         workflows = 0
         while workflows * width < FAN_OUT_ACTIVITIES:
             # A rate this low starts exactly one workflow.
-            section = await bench(pair.active, "w4", 300, "--activities", str(width), "--rate", "0.001", "--workflows", "1")
+            section = await bench(pair.active, "w4", 300, "--activities", str(width), "--rate", "0.001", "--workflows", "1", through=pair.address)
             workflows += section["total_workflows"]
         await pair.wait_until_expired(before, workflows)
         figures[f"CPU for an activity among {width:,}, ms"] = sum(cpu_ms(meter, workflows * width).values())
@@ -120,5 +143,5 @@ async def switchover(pair: ProductionPair, _duration: float) -> Figures:
 
 
 WORKLOADS: dict[str, Callable[[ProductionPair, float], Awaitable[Figures]]] = {
-    "idle": idle, "w2": one_activity, "go-sdk": go_sdk, "fan-out": fan_out, "switchover": switchover, "counts": counts,
+    "idle": idle, "w2": one_activity, "go-sdk": go_sdk, "fan-out": fan_out, "switchover": switchover, "counts": counts, "stored": stored,
 }

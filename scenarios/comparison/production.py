@@ -29,8 +29,10 @@ from scenarios.harness.postgres import postgres_server
 # Temporal keeps a pool for each service and store. The counts are read from the log.
 POSTGRES_OPTIONS = "-c max_connections=400 -c shared_buffers=512MB -c wal_keep_size=512MB"
 # Temporal's services use gRPC even within one process.
-LAYOUTS = {"meridian": SEPARATE_SERVICES, "combined": ONE_PROCESS, "baseline": SEPARATE_SERVICES, "temporal": ONE_PROCESS}
-TITLES = SERVERS | {"combined": "Meridian, one process"}
+LAYOUTS = {
+    "recommended": SEPARATE_SERVICES, "meridian": SEPARATE_SERVICES, "combined": ONE_PROCESS, "baseline": SEPARATE_SERVICES, "temporal": ONE_PROCESS,
+}
+TITLES = SERVERS | {"recommended": "Meridian, recommended", "meridian": "Meridian, asynchronous", "combined": "Meridian, one process"}
 
 # The values of each figure, by figure and then by server.
 Results = dict[str, dict[str, list[float]]]
@@ -43,7 +45,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--shards", type=int, default=512, help="history shards of each cluster")
     parser.add_argument("--duration", type=positive, default=15, help="seconds of load for each workload")
     parser.add_argument("--passes", type=int, default=2, help="passes over the servers; every second one is in reverse order")
-    parser.add_argument("--baseline", default="34468f81", help="the earlier commit")
+    parser.add_argument("--baseline", default="81da5409", help="the earlier commit")
     parser.add_argument("--binary", type=executable, help="use this binary instead of building the tree; it also generates the load")
     parser.add_argument("--baseline-binary", type=executable, help="use this binary instead of building the earlier commit")
     parser.add_argument("--output", choices=["table", "json"], default="table")
@@ -56,7 +58,7 @@ def parse_arguments() -> argparse.Namespace:
 
 def prepare(arguments: argparse.Namespace) -> dict[str, Path]:
     """Builds everything before the first run. Returns the Meridian binaries."""
-    binaries = dict.fromkeys(["meridian", "combined"], arguments.binary or builds.current("release"))
+    binaries = dict.fromkeys(["recommended", "meridian", "combined"], arguments.binary or builds.current("release"))
     os.environ["MERIDIAN_BIN"] = str(binaries["meridian"])
     if "baseline" in arguments.servers:
         binaries["baseline"] = arguments.baseline_binary or builds.earlier(arguments.baseline, "release")
@@ -73,7 +75,9 @@ async def measure_all(arguments: argparse.Namespace, binaries: dict[str, Path], 
         for nth, server in enumerate(order, 1):
             step, folder = "start", Path(name, str(nth))
             try:
-                async with production_pair(binaries.get(server), postgres, arguments.shards, arguments.port_base, folder, LAYOUTS[server]) as pair:
+                async with production_pair(
+                    binaries.get(server), postgres, arguments.shards, arguments.port_base, folder, LAYOUTS[server], is_protected=server == "recommended",
+                ) as pair:
                     for step in arguments.workloads:
                         figures = await pair_workloads.WORKLOADS[step](pair, arguments.duration)
                         text = ", ".join(f"{figure} {report.number(value)}" for figure, value in figures.items())

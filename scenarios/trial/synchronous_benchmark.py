@@ -19,6 +19,9 @@ from typing import Any
 if not __package__:
     runpy.run_path(str(Path(__file__).resolve().parents[1] / "as_module.py"))
 
+from temporalio.client import Client
+
+from scenarios.comparison import python_worker
 from scenarios.harness.cluster import Cluster
 from scenarios.harness.pair import Pair, sqlite_pair
 from scenarios.interop.link import Link
@@ -75,6 +78,13 @@ async def compare(arguments: argparse.Namespace, binary: Path, folder: Path) -> 
                 await sample(namespace, namespace, load, figures)
                 # Keeps one load's replication out of the next one's figures.
                 await pair.active.retry_cli("replication status")
+        for namespace in ("async", "sync", "sync", "async"):
+            client = await Client.connect(pair.active.address, namespace=namespace)
+            for name, value in [
+                ("Python worker, workflows per second", await python_worker.drain(client, 500)),
+                ("Python worker, one child, ms", 1000 * await python_worker.parent_seconds(client, 10)),
+            ]:
+                samples.setdefault(name, {}).setdefault(namespace, []).append(value)
         pair.standby.kill()
         # These calls fail, and their retries keep the synchronous namespace stalled.
         blocked = f"bench --address {pair.active.address} -n sync --rate 20 --duration 1h"

@@ -1,4 +1,5 @@
-// Runs workflows of one activity with a stock Go SDK worker, and prints their number as JSON.
+// Runs workflows of one activity on a Go SDK worker with default options, and prints their number as
+// JSON. The activity takes a second.
 //
 // Arguments: address, namespace, concurrent workflows, duration. The variables of the `temporal`
 // CLI name the certificates.
@@ -36,6 +37,7 @@ func Measure(ctx workflow.Context, input string) (int, error) {
 
 // Length is the activity of Measure.
 func Length(_ context.Context, input string) (int, error) {
+	time.Sleep(time.Second)
 	return len(input), nil
 }
 
@@ -74,7 +76,7 @@ func main() {
 	}
 	inFlight, duration := must(strconv.Atoi(os.Args[3])), must(time.ParseDuration(os.Args[4]))
 	temporal := connect(os.Args[1], os.Args[2])
-	tasks := worker.New(temporal, taskQueue, worker.Options{MaxConcurrentWorkflowTaskPollers: 32, MaxConcurrentActivityTaskPollers: 16})
+	tasks := worker.New(temporal, taskQueue, worker.Options{})
 	tasks.RegisterWorkflow(Measure)
 	tasks.RegisterActivity(Length)
 	if err := tasks.Start(); err != nil {

@@ -30,6 +30,7 @@ pub(super) fn build(root: &Path, use_pgo: bool) -> anyhow::Result<PathBuf> {
         return Ok(binary);
     };
 
+    let has_postgres = can_train_on_postgres();
     let folder = target.join("pgo");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
@@ -44,6 +45,9 @@ pub(super) fn build(root: &Path, use_pgo: bool) -> anyhow::Result<PathBuf> {
     eprintln!("[2/3] training");
     for clusters in ["1", "2"] {
         train(&binary, clusters, &folder.join("data"))?;
+    }
+    if has_postgres {
+        train_recommended_deployment(root, &binary)?;
     }
     ensure!(
         counters.exists(),
@@ -138,6 +142,28 @@ fn modified_commit(root: &Path) -> Option<String> {
     described
         .ends_with("-modified")
         .then(|| described.to_owned())
+}
+
+/// Warns if it cannot.
+fn can_train_on_postgres() -> bool {
+    const HAS_PYTHON: &str = "import sys, venv; assert sys.version_info >= (3, 14)";
+    let has_programs = Path::new("/usr/lib/postgresql").exists()
+        && output(Command::new("python3").args(["-c", HAS_PYTHON])).is_ok();
+    if !has_programs {
+        eprintln!(
+            "warning: training the profile only on SQLite; to cover the recommended deployment, \
+             install PostgreSQL and Python 3.14"
+        );
+    }
+    has_programs
+}
+
+fn train_recommended_deployment(root: &Path, binary: &Path) -> anyhow::Result<()> {
+    let port = free_port_base()?.to_string();
+    let mut python = Command::new("python3");
+    python.args(["-m", "scenarios.comparison.training", "--binary"]);
+    python.arg(binary).current_dir(root);
+    output(python.args(["--workloads", TRAINING, "--port-base", &port])).map(drop)
 }
 
 /// Runs the workloads against `meridian up` on SQLite.
