@@ -13,7 +13,7 @@ use std::{
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, date_time_ymd,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm, date_time_ymd,
 };
 use rustls::{
     RootCertStore,
@@ -29,6 +29,9 @@ use crate::{
     provider,
     source::{Identity, Source},
 };
+
+/// The library's default is P-384, which makes handshakes several times slower.
+static KEY_KIND: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// Clocks of peers may be this far behind.
@@ -196,7 +199,7 @@ pub fn issue(dir: &Path, leaf: &Leaf) -> Result<Issued, CertError> {
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
     set_validity(&mut params, from, until);
-    let key = KeyPair::generate().map_err(refused)?;
+    let key = KeyPair::generate_for(KEY_KIND).map_err(refused)?;
     let certificate = params.signed_by(&key, &issuer).map_err(refused)?;
     keep_replaced(dir, &leaf.cluster, &files.certificate)?;
     // A reader between the two writes sees a pair that does not fit, refuses it and looks again.
@@ -313,7 +316,7 @@ fn make_authority(dir: &Path, name: &str) -> Result<Issuer<'static, KeyPair>, Ce
     };
     let now = SystemTime::now();
     let mut params = CertificateParams::default();
-    let key = KeyPair::generate().map_err(refused)?;
+    let key = KeyPair::generate_for(KEY_KIND).map_err(refused)?;
     // A piece of the public key tells authorities apart, so that a peer never tries the wrong one and
     // then speaks of a bad signature instead of an unknown issuer.
     let mark: String = key

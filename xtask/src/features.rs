@@ -56,6 +56,8 @@ fn third_party_builds(root: &Path, selection: &[&str]) -> anyhow::Result<BTreeSe
             "--format",
             "{p} [{f}]",
         ])
+        // Without a target, a build dependency with the same features hides its twin's dependencies.
+        .args(["--target", "host-tuple"])
         .args(selection)
         .output()
         .context("run cargo tree")?;
