@@ -104,7 +104,7 @@ class Kubernetes:
             spec = certificate["spec"]
             issuer, secret = spec["issuerRef"]["name"], spec["secretName"]
             if not (self.box.folder / f"{issuer}.crt").exists():
-                self.create_certificate(issuer, issuer)
+                self.create_certificate(issuer, issuer, "-addext", "keyUsage=critical,keyCertSign,cRLSign")
             names = ",".join(f"DNS:{name}" for name in spec["dnsNames"])
             options = f"-CA {issuer}.crt -CAkey {issuer}.key -addext basicConstraints=CA:FALSE -addext subjectAltName={names}"
             self.create_certificate(secret, spec["commonName"], *options.split())

@@ -77,9 +77,10 @@ def start_receivers(box: Sandbox) -> None:
     box.stack.callback(server.stop, 0)
     threading.Thread(target=HTTPServer(("127.0.0.1", 4318), HttpReceiver).serve_forever, daemon=True).start()
     backend = str(box.write("backend.js", BACKEND))
-    box.start(
-        "statsd", "statsd", box.write("statsd.json", {"flushInterval": 1000, "deleteIdleStats": True, "backends": [backend]})
-    )
+    config = box.write("statsd.json", {"flushInterval": 1000, "deleteIdleStats": True, "backends": [backend]})
+    # StatsD calls a function that Node.js has removed.
+    preload = box.write("preload.js", "require('util').log = console.log;")
+    box.start("statsd", "env", f"NODE_OPTIONS=--require={preload}", "statsd", config)
     wait_for("StatsD", lambda: "server is up" in (LOGS / "statsd.log").read_text())
 
 
