@@ -7,6 +7,8 @@ import type { TLSConfig } from '@temporalio/client';
 export function readTls(certificates: string): TLSConfig {
   const read = (name: string): Buffer => readFileSync(join(certificates, name));
   return {
+    // Node.js refuses an IP address as the server name.
+    serverNameOverride: 'localhost',
     serverRootCACertificate: read('ca.pem'),
     clientCertPair: { crt: read('operator.pem'), key: read('operator.key') },
   };
