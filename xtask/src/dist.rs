@@ -153,7 +153,16 @@ fn write_rootfs(binary: &Path, rootfs: &Path) -> anyhow::Result<()> {
         "usr/share/doc/libc6/copyright",
         "usr/share/doc/libgcc-s1/copyright",
     ];
-    for path in libraries.chain(licenses).chain([CA_BUNDLE]) {
+    for library in libraries {
+        // The image has no `ld.so.cache`, so the loader searches only its default folders.
+        let is_found = library.starts_with("lib") || library.starts_with("usr/lib");
+        let place = match library.rsplit_once('/') {
+            Some((_, name)) if !is_found => rootfs.join("usr/lib").join(name),
+            _ => rootfs.join(library),
+        };
+        copy(&Path::new("/").join(library), &place)?;
+    }
+    for path in licenses.into_iter().chain([CA_BUNDLE]) {
         copy(&Path::new("/").join(path), &rootfs.join(path))?;
     }
     write(
