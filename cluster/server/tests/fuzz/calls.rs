@@ -154,6 +154,8 @@ async fn call_again_and_again(
         // Not UNAVAILABLE: another attempt may find what this one lacked.
         let is_fault = match status.code() {
             Code::Internal | Code::Unknown | Code::DataLoss => true,
+            // `RecordPair` is a compare-and-set, and this is its response to a wrong generation.
+            Code::Aborted if status.message().starts_with("another copy of the pair") => false,
             Code::Aborted => {
                 status.message() != cluster_rpc::status::completion_pages_lost().message()
             }
