@@ -38,22 +38,13 @@ pub fn binary() -> anyhow::Result<PathBuf> {
 
 /// The worker of the official SDK that drills run, built with the tests of this package.
 pub fn worker() -> anyhow::Result<PathBuf> {
-    let path = built("examples/meridian-sdk-worker")?;
-    anyhow::ensure!(
-        path.is_file(),
-        "no worker at {}; build it: cargo build --examples",
-        path.display()
-    );
-    Ok(path)
-}
-
-fn built(name: &str) -> anyhow::Result<PathBuf> {
     let test = std::env::current_exe().context("find this test's own file")?;
-    let folder = test
-        .parent()
-        .and_then(Path::parent)
-        .context("find the folder cargo builds into")?;
-    Ok(folder.join(format!("{name}{}", std::env::consts::EXE_SUFFIX)))
+    let name = format!("meridian-sdk-worker{}", std::env::consts::EXE_SUFFIX);
+    // Cargo specifies the folder of examples, but not how far below the profile's folder a test is.
+    let mut candidates = test.ancestors().map(|at| at.join("examples").join(&name));
+    candidates
+        .find(|path| path.is_file())
+        .with_context(|| format!("no example {name}; build it: cargo build --examples"))
 }
 
 /// A development server of one cluster that keeps nothing.
