@@ -127,6 +127,11 @@ impl Followers for Shard {
         trims
     }
 
+    fn positions_written(&self, log_id: Option<u64>) {
+        let mut state = self.0.queues.state.lock();
+        state.change_log.note_durable_id(log_id);
+    }
+
     fn positions_not_written(&self, trim_spill: Vec<(SpillKey, i64)>) {
         self.0.queues.forget_written(trim_spill);
         self.mark_dirty();

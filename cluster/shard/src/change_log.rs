@@ -47,12 +47,18 @@ impl Shard {
         self.check().is_err()
     }
 
-    /// Reads the log of changed runs. Returns `None` while a new owner loads it.
+    /// Reads the log of changed runs. Returns `None` while a new owner loads it, and to a backup
+    /// until that owner has stored its id.
     pub fn read_change_log(&self, read: &LogRead) -> Option<LogPage> {
         self.store_change_log();
         let page = self.with_log(|log| log.read(read, Instant::now().into_std()))?;
         if page.is_lost {
             self.mark_dirty();
+        } else if read.is_for_backup() && !self.with_log(|log| log.are_positions_safe()) {
+            // The backup would trade a valid position for one that the next owner may not know, and
+            // that loss would cost it its chain.
+            self.mark_dirty();
+            return None;
         }
         Some(page)
     }

@@ -153,8 +153,10 @@ impl Queues {
     /// the shard's writes first: a task may be done because of state that is not stored yet.
     pub(crate) fn advance(&self, remotes: &[Remote]) -> Option<Advance> {
         let advance = self.state.lock().advance(remotes)?;
+        let log = advance.levels.change_log.as_ref();
         Some(Advance {
             state: record::encode_ack_levels(&advance.levels),
+            log_id: log.and_then(|log| Some(log.owners.first()?.log_id)),
             trim_outbox: advance.trim_outbox,
             trim_timers: advance.trim_timers,
             trim_spill: advance.trim_spill,

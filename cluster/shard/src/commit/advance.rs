@@ -8,6 +8,8 @@ use proto_ids::{TaskId, Timestamp};
 #[derive(Default)]
 pub(crate) struct Advance {
     pub(crate) state: Bytes,
+    /// The change log's id in `state`.
+    pub(crate) log_id: Option<u64>,
     pub(crate) trim_outbox: Option<TaskId>,
     pub(crate) trim_timers: Option<(Timestamp, TaskId)>,
     pub(crate) trim_spill: Vec<(SpillKey, i64)>,

@@ -88,6 +88,9 @@ pub(crate) trait Followers {
         timers: Option<(Timestamp, TaskId)>,
     ) -> (Option<TaskId>, Option<(Timestamp, TaskId)>);
 
+    /// The positions are durable, and name this id of the change log.
+    fn positions_written(&self, log_id: Option<u64>);
+
     /// The positions were not stored after all, nor was anything trimmed.
     fn positions_not_written(&self, trim_spill: Vec<(SpillKey, i64)>);
 }

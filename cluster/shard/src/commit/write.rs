@@ -10,7 +10,7 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     advance::Advance,
-    port::{Owner, Workflow},
+    port::{Followers, Owner, Workflow},
     ticket::{Failure, Ticket},
 };
 
@@ -59,9 +59,15 @@ impl<S> Progress<S> {
     }
 
     /// Notes that its batch is stored.
-    pub(super) fn stored(self) {
-        if let QueueWrite::Pages(_, stored) = self.write {
-            let _ = stored.send(());
+    pub(super) fn stored(self)
+    where
+        S: Followers,
+    {
+        match self.write {
+            QueueWrite::Positions(advance) => self.shard.positions_written(advance.log_id),
+            QueueWrite::Pages(_, stored) => {
+                let _ = stored.send(());
+            }
         }
     }
 }

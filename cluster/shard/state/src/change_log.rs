@@ -66,6 +66,13 @@ pub struct LogRead {
     pub recheck_received: bool,
 }
 
+impl LogRead {
+    /// Whether the reader is a [`backup_reader`].
+    pub fn is_for_backup(&self) -> bool {
+        self.cluster.as_str().starts_with(BACKUP_PREFIX)
+    }
+}
+
 /// The result of [`ChangeLog::read`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogPage {
@@ -107,6 +114,8 @@ pub struct ChangeLog {
     watches: Watches,
     /// Whether changes are marked in the outbox. Never reset, because a stored state relies on it.
     is_stored: bool,
+    /// The owner's id in the last state that is known to be durable.
+    durable_id: Option<u64>,
     /// Every change after this position has a marked row that is not trimmed. Never falls.
     complete_after: u64,
     /// The previous owner's state, until its rows are loaded.
@@ -145,6 +154,7 @@ impl ChangeLog {
             readers: BTreeMap::new(),
             watches: Watches::default(),
             is_stored: stored.is_some(),
+            durable_id: None,
             complete_after: last,
             loading: None,
         };
@@ -295,6 +305,16 @@ impl ChangeLog {
     pub fn is_unknown_to(&self, stored: Option<&StoredLog>) -> bool {
         let writer = stored.and_then(|stored| stored.owners.first());
         self.is_stored && writer.is_none_or(|end| end.log_id != self.owner.id)
+    }
+
+    /// Notes that a state from [`Self::next_stored`] is durable, which has this owner id.
+    pub fn note_durable_id(&mut self, id: Option<u64>) {
+        self.durable_id = id;
+    }
+
+    /// False while the log is stored, but a next owner would not accept this owner's positions.
+    pub fn are_positions_safe(&self) -> bool {
+        !self.is_stored || self.durable_id == Some(self.owner.id)
     }
 
     /// The instance id, with the position of the newest durable change.

@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use cluster_shard::{LogPosition, LogRead, Shard};
+use cluster_shard::{LogPosition, LogRead, Shard, backup_reader};
 use prost::Message;
 use proto_ids::TaskId;
 use proto_messages::meridian::record::v1::AckLevels;
 
-use crate::world::{NS, World, key, quick, replicated};
+use schema_conformance::faults::Fault;
+
+use crate::world::{NS, World, key, quick, replicated, until};
 
 /// What another cluster's verification and this cluster's have stored about a shard.
 struct Verified {
@@ -77,6 +79,34 @@ async fn crashes_and_restarts_keep_the_change_log_and_the_instance_ids() {
         world = drain_and_restart(world).await;
         assert_eq!(verified.since(&world).await, (true, Some(1)));
     }
+}
+
+#[tokio::test]
+async fn a_backup_keeps_its_position_through_an_owner_that_stores_nothing() {
+    let (world, verified) = verified().await;
+    let mut read = LogRead {
+        cluster: backup_reader(&NS.into()),
+        namespaces: [NS.into()].into(),
+        after: verified.position,
+        capacity: 100,
+        ..LogRead::default()
+    };
+    let world = world.crash().await;
+    for _ in 0..1_000 {
+        world.faults.inject(Fault::Full);
+    }
+    assert_eq!(verified.since(&world).await, (true, Some(1)));
+    if let Some(page) = world.shard("w").await.read_change_log(&read) {
+        read.after = page.through;
+    }
+
+    let world = world.crash().await;
+    let shard = world.shard("w").await;
+    until("the log is readable", || {
+        shard.read_change_log(&read).is_some()
+    })
+    .await;
+    assert!(!shard.read_change_log(&read).unwrap().is_lost);
 }
 
 #[tokio::test]

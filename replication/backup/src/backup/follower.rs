@@ -87,6 +87,11 @@ impl Follower {
         };
         let mut found = polled.values();
         if found.clone().any(|it| it.is_lost) {
+            // At first no shard has a position, and so each reports a loss.
+            if stored.iter().any(changes::is_set) {
+                tracing::info!(namespace = %namespace.name,
+                    "a shard has lost changes that the backup may not have; a move now leaves a gap");
+            }
             self.samples.clear();
             self.store(log, sample).await?;
         } else if (found.clone()).any(|it| !it.runs.is_empty() || !it.deleted_runs.is_empty()) {

@@ -37,6 +37,21 @@ pub(super) struct Opening {
     pub overlaps: bool,
 }
 
+/// Why a chain cannot be continued. The new chain leaves a gap.
+#[derive(Debug, thiserror::Error)]
+enum Break {
+    #[error("this cluster has not followed the backup on every shard")]
+    NoPositions,
+    #[error("only one of the chain and this cluster has all runs")]
+    Completeness,
+    #[error("the move may have lost writes that the chain has")]
+    MoveMayLoseWrites,
+    #[error("this cluster's change logs do not reach back to the end of the chain")]
+    ChangesDropped,
+    #[error("the former active cluster has advanced the chain long after the move")]
+    DeposedWriterContinued,
+}
+
 pub(super) fn open(log: &Log, namespace: &Namespace, ground: Ground) -> Result<Opening> {
     let mut manifest = log.catalog.manifest.clone();
     manifest.released_to_version = None;
@@ -47,17 +62,21 @@ pub(super) fn open(log: &Log, namespace: &Namespace, ground: Ground) -> Result<O
     retention::keep_unknown_for_a_day(&mut manifest, now);
     match ground {
         Ground::Resume | Ground::TakeOver => {
-            if let Some(last) = manifest.chains.last()
-                && let Some(chain) = continued(log, namespace, last)
-            {
-                let overlaps = last.failover_version != chain.failover_version;
-                manifest.chains.pop();
-                return Ok(Opening {
-                    manifest,
-                    chain,
-                    positions: log.positions().to_vec(),
-                    overlaps,
-                });
+            if let Some(last) = manifest.chains.last() {
+                match continued(log, namespace, last) {
+                    Ok(chain) => {
+                        let overlaps = last.failover_version != chain.failover_version;
+                        manifest.chains.pop();
+                        return Ok(Opening {
+                            manifest,
+                            chain,
+                            positions: log.positions().to_vec(),
+                            overlaps,
+                        });
+                    }
+                    Err(reason) => tracing::info!(namespace = %namespace.name, %reason,
+                        "cannot continue the backup's chain; storing all runs again"),
+                }
             }
         }
         Ground::Start => {
@@ -118,25 +137,38 @@ pub(super) fn is_equally_complete(chain: &Chain, namespace: &Namespace) -> bool 
 }
 
 /// Returns the chain as this cluster continues it, if its change logs have whatever the chain misses.
-fn continued(log: &Log, namespace: &Namespace, chain: &Chain) -> Option<Chain> {
+fn continued(log: &Log, namespace: &Namespace, chain: &Chain) -> std::result::Result<Chain, Break> {
     let (positions, here) = (log.positions(), log.deps.clusters.current_name());
     let has_positions = positions.len() == log.deps.shards.shard_count() as usize
         && positions.iter().all(changes::is_set);
-    if !has_positions || !is_equally_complete(chain, namespace) {
-        return None;
+    if !has_positions {
+        return Err(Break::NoPositions);
+    }
+    if !is_equally_complete(chain, namespace) {
+        return Err(Break::Completeness);
     }
     if chain.failover_version == namespace.failover_version.get() {
-        return (chain.cluster == here.as_str()).then(|| chain.clone());
+        let own = (chain.cluster == here.as_str()).then(|| chain.clone());
+        return own.ok_or(Break::MoveMayLoseWrites);
     }
-    let moved = cursor::end_of_version(namespace, chain.failover_version)?;
+    // Release 0.6.0 could continue the chain too, and stores unconfirmed writes.
+    let is_lossless = log.catalog.manifest.is_exclusive
+        && is_lossless_since(namespace, chain.failover_version.into());
+    let Some(moved) = cursor::end_of_version(namespace, chain.failover_version) else {
+        return Err(Break::MoveMayLoseWrites);
+    };
+    if !is_lossless {
+        return Err(Break::MoveMayLoseWrites);
+    }
     let complete = times::from_wire(chain.complete_time);
     let needed = times::from_wire(log.cursor().needed_time);
-    // Release 0.6.0 could continue the chain too, and stores unconfirmed writes.
-    let can_continue = log.catalog.manifest.is_exclusive
-        && is_lossless_since(namespace, chain.failover_version.into())
-        && needed <= complete.min(moved.plus(CLOCK_MARGIN))
-        && complete <= moved.plus(OVERLAP_MAX);
-    can_continue.then(|| Chain {
+    if complete.min(moved.plus(CLOCK_MARGIN)) < needed {
+        return Err(Break::ChangesDropped);
+    }
+    if moved.plus(OVERLAP_MAX) < complete {
+        return Err(Break::DeposedWriterContinued);
+    }
+    Ok(Chain {
         cluster: here.to_string(),
         failover_version: namespace.failover_version.get(),
         complete_time: times::to_wire(complete.min(millisecond_before(moved))),
