@@ -126,6 +126,10 @@ impl Senders {
         let (registered, replaced) = self.register(key, &peer);
         let stream = stream::SendStream {
             key,
+            reader: ReaderId {
+                name: cluster_shard::reader_name(peer.name.as_str(), key.client.shard),
+                incarnation: peer.incarnation.clone(),
+            },
             peer,
             source,
             out: out.clone(),

@@ -15,16 +15,22 @@ pub use release::{FormatLevel, Release};
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use smallvec::SmallVec;
+
 macro_rules! text_id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub struct $name(Arc<str>);
 
         impl $name {
             /// Wraps the text; cloning the result does not copy it.
             pub fn new(text: impl AsRef<str>) -> Self {
-                Self(Arc::from(text.as_ref()))
+                match text.as_ref() {
+                    // Shares one static value, so that an unset field allocates nothing.
+                    "" => Self::default(),
+                    text => Self(Arc::from(text)),
+                }
             }
 
             /// The text.
@@ -35,12 +41,6 @@ macro_rules! text_id {
             /// Whether the text is empty, which the wire uses for "not set".
             pub fn is_empty(&self) -> bool {
                 self.0.is_empty()
-            }
-        }
-
-        impl Default for $name {
-            fn default() -> Self {
-                Self(Arc::from(""))
             }
         }
 
@@ -178,8 +178,11 @@ impl ShardId {
     /// goes by the activity's id, which is all that a Temporal Server knows of it.
     pub fn for_workflow(namespace_id: &NamespaceId, workflow_id: &WorkflowId, count: i32) -> Self {
         let id = workflow_id.activity_id().unwrap_or(workflow_id.as_str());
-        let text = format!("{namespace_id}_{id}");
-        let hash = farmhash::fingerprint32(text.as_bytes());
+        let mut text = SmallVec::<u8, 256>::new();
+        for part in [namespace_id.as_str(), "_", id] {
+            text.extend(part.as_bytes());
+        }
+        let hash = farmhash::fingerprint32(&text);
         Self::new((hash % count.max(1) as u32) as i32 + 1)
     }
 }

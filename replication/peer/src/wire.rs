@@ -28,7 +28,8 @@ pub mod state;
 pub use checkpoint::{Checkpoint, EventCheck};
 pub use erased::ErasedEvents;
 pub use incoming::{
-    IncomingHistory, IncomingState, IncomingTask, Kind, NewRun, of_standalone, run_key,
+    IncomingHistory, IncomingState, IncomingTask, Kind, NewRun, namespace_id, of_standalone,
+    run_key,
 };
 pub use run::{non_history_from_wire, non_history_to_wire};
 

@@ -134,7 +134,7 @@ impl<'a> Confirmations<'a> {
         }
         let mut has_tracked = false;
         for task in tasks {
-            let id = wire::run_key(task).namespace_id;
+            let id = wire::namespace_id(task);
             if self.tracked.contains_key(&id) {
                 has_tracked = true;
                 let tasks = self.in_flight.entry(id).or_default();
@@ -153,7 +153,7 @@ impl<'a> Confirmations<'a> {
         if self.tracked.is_empty() && !done.is_dead_letter {
             return;
         }
-        let id = wire::run_key(&done.task).namespace_id;
+        let id = wire::namespace_id(&done.task);
         let task_id = TaskId::new(done.task.source_task_id);
         if let Some(tasks) = self.in_flight.get_mut(&id) {
             let was_first = tasks.first() == Some(&task_id);
@@ -275,7 +275,7 @@ async fn load(stream: &PullStream, delay: Duration) -> Result<DeadLetters, Store
         for task in own.filter_map(|entry| entry.task.as_ref()) {
             note(
                 &mut found,
-                wire::run_key(task).namespace_id,
+                wire::namespace_id(task),
                 task.source_task_id.into(),
             );
         }

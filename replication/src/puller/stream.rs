@@ -115,7 +115,7 @@ impl PullStream {
         }
         let answer = answer?;
         let registry = &self.deps.registry;
-        let known = registry.by_id(&wire::run_key(task).namespace_id);
+        let known = registry.by_id(&wire::namespace_id(task));
         if known.map_or(0, |n| n.failover_version.get()) < answer.failover_version {
             // The task must not be confirmed under an older version.
             registry.catch_up().await.map_err(dlq::unavailable)?;

@@ -104,7 +104,7 @@ impl SendStream {
             true => self.source.end(),
             false => below,
         };
-        let taken = self.source.ack(&self.reader(), below);
+        let taken = self.source.ack(&self.reader, below);
         taken.map_err(|refused| self.refused(refused.to_string()))
     }
 
@@ -147,7 +147,7 @@ impl SendStream {
                 .collect(),
         };
         drop(versions);
-        self.source.confirm(&self.reader(), confirmation);
+        self.source.confirm(&self.reader, confirmation);
         Ok(())
     }
 

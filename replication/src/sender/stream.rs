@@ -4,7 +4,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use cluster_runtime::{Beat, Settings, SharedClock, retry};
-use cluster_shard::{QueuedTask, reader_name};
+use cluster_shard::QueuedTask;
 use futures::{
     future::{join_all, select_all},
     stream::BoxStream,
@@ -59,6 +59,7 @@ const HYDRATE_RETRY: retry::Policy = retry::Policy {
 pub(super) struct SendStream {
     pub key: StreamKey,
     pub peer: Peer,
+    pub reader: ReaderId,
     pub source: Arc<dyn TaskSource>,
     /// Boxed, because even an idle channel has room for 32 messages.
     pub out: mpsc::Sender<Box<Outbound>>,
@@ -189,7 +190,7 @@ impl SendStream {
     async fn send_all(&self) -> End {
         // A reader that was never here, or has a new store, begins with the oldest row that is left. What was
         // acknowledged last may have been lost with a crash.
-        let reader = self.source.open(&self.reader());
+        let reader = self.source.open(&self.reader);
         if reader.complete_since > TaskId::default() {
             tracing::info!(
                 shard = %self.key.server.shard,
@@ -437,13 +438,6 @@ impl SendStream {
     }
 
     /// Under what the shard keeps how far this client is.
-    pub(super) fn reader(&self) -> ReaderId {
-        ReaderId {
-            name: reader_name(self.peer.name.as_str(), self.key.client.shard),
-            incarnation: self.peer.incarnation.clone(),
-        }
-    }
-
     fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.clock.now_nanos())
     }

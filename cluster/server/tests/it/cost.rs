@@ -21,7 +21,7 @@ use schema_store::{
 use tokio::time::sleep;
 
 use crate::cluster::{
-    Cluster, activity, poll_request, register, start_request, start_with_worker,
+    Cluster, SHARDS, activity, poll_request, register, start_request, start_with_worker,
     start_with_worker_on, within,
 };
 
@@ -175,8 +175,7 @@ async fn a_workflow_with_one_activity() {
     assert_eq!([cost(&west), cost(&east)], [active, standby]);
 }
 
-#[tokio::test]
-async fn a_synchronous_workflow_needs_no_further_write() {
+async fn synchronous_pair() -> [Cluster; 2] {
     simulate();
     let west = start_with_worker("west", |_| ()).await;
     let east = start_with_worker("east", |_| ()).await;
@@ -185,11 +184,54 @@ async fn a_synchronous_workflow_needs_no_further_write() {
     register(&west, "orders", &["west", "east"]).await;
     crate::failovers::expect(&west, 0, "namespace update --durability sync").await;
     sleep(Duration::from_secs(10)).await;
+    [west, east]
+}
+
+#[tokio::test]
+async fn a_synchronous_workflow_needs_no_further_write() {
+    let [west, east] = synchronous_pair().await;
 
     run_workflow(&west, "a", Duration::from_millis(50)).await;
     sleep(SETTLED).await;
 
     assert_eq!([&west, &east].map(|it| cost(it).transactions), [4, 4]);
+}
+
+/// Both clusters, the client and the simulated network run on the test's thread, and all count. So do
+/// about 700 allocations of debug assertions.
+#[test]
+fn the_allocations_of_a_synchronous_workflow() {
+    const WORKFLOWS: u64 = 30;
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build().unwrap();
+    let [west, _east] = &runtime.block_on(synchronous_pair());
+    let run_workflows = async |round: &str| {
+        for n in 0..WORKFLOWS {
+            run_workflow(west, &format!("{round}-{n}"), Duration::ZERO).await;
+        }
+    };
+    // Opens the connections, loads the queues and grows the buffers.
+    runtime.block_on(run_workflows("first"));
+
+    let counted = allocation_counter::measure(|| runtime.block_on(run_workflows("second")));
+
+    let allocations = counted.count_total / WORKFLOWS;
+    let kilobytes = counted.bytes_total / WORKFLOWS / 1_000;
+    assert!(
+        allocations <= 4_000 && kilobytes <= 2_600,
+        "{allocations} allocations of {kilobytes} kB"
+    );
+}
+
+#[tokio::test]
+async fn a_new_owner_reads_the_timers_of_an_empty_shard_four_times() {
+    simulate();
+    let calls = Arc::new(StoreCalls::default());
+    let store = observed(MemoryStore::new().store(), calls.clone());
+    let _west = start_with_worker_on("west", store).await;
+    sleep(Duration::from_secs(1)).await;
+
+    assert_eq!(calls.0.lock().unwrap()["GetTimerTasks"], 4 * SHARDS as u64);
 }
 
 #[tokio::test]

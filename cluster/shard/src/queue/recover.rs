@@ -146,12 +146,8 @@ impl Shard {
         self.0.queues.state.lock().timer_rows.have_read(edge);
         // A timer that ended while its row was being read may have been waiting for this to be trimmed.
         self.mark_dirty();
-        let beyond = (edge, TaskId::new(i64::MAX));
-        let next = store
-            .timer_read(self.id(), beyond, Timestamp::MAX, 1)
-            .await?;
-        if let Some(next) = next.first() {
-            let look_at = (self.0.queues.state.lock().timer_rows).look_ahead(next.fire_at);
+        if let Some(next) = self.first_timer_after(edge).await? {
+            let look_at = (self.0.queues.state.lock().timer_rows).look_ahead(next);
             self.arm_timer_read(look_at);
         }
         Ok(())
@@ -173,11 +169,31 @@ impl Shard {
             .now()
             .plus(2 * RESCHEDULED_FOR_MAX.max(host.options.reschedule_after));
         self.load_rescheduled_between(edge, until).await?;
+        // Most slots are empty, and one read of the next row shows that for all slots before it.
+        let mut empty_before = until;
         for slot in slots_after(until) {
             let before = slot.minus(Duration::from_nanos(1));
-            self.load_rescheduled_between(before, slot).await?;
+            if empty_before < slot {
+                let Some(next) = self.first_timer_after(before).await? else {
+                    break;
+                };
+                empty_before = next;
+            }
+            if empty_before == slot {
+                self.load_rescheduled_between(before, slot).await?;
+            }
         }
         Ok(())
+    }
+
+    /// Returns the time of the first timer row that is due later than `time`.
+    async fn first_timer_after(&self, time: Timestamp) -> Result<Option<Timestamp>, ShardError> {
+        let store = &self.0.host.deps.store.execution;
+        let after = (time, TaskId::new(i64::MAX));
+        let rows = store
+            .timer_read(self.id(), after, Timestamp::MAX, 1)
+            .await?;
+        Ok(rows.first().map(|row| row.fire_at))
     }
 
     async fn load_rescheduled_between(

@@ -1,7 +1,7 @@
 //! A task as it arrives, taken apart and checked.
 
 use cluster_core::component::standalone::ToldActivity;
-use proto_ids::{RunKey, TaskId};
+use proto_ids::{NamespaceId, RunKey, TaskId};
 use proto_messages::standalone;
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
 use proto_replication::temporal::server::api::replication::v1::{
@@ -122,44 +122,65 @@ impl IncomingTask {
     }
 }
 
+/// The ids of the run that a task is about, as they are on the wire.
+#[derive(Clone, Copy, Debug, Default)]
+struct RunIds<'a> {
+    namespace_id: &'a str,
+    workflow_id: &'a str,
+    run_id: &'a str,
+    /// Present in the kinds of task that can be about a standalone activity.
+    archetype_id: Option<u32>,
+}
+
 /// The run a task is about, from its attributes or, where it has none, from its raw form.
 pub fn run_key(task: &ReplicationTask) -> RunKey {
-    macro_rules! key {
-        ($a:expr) => {
-            RunKey::new(
-                $a.namespace_id.as_str(),
-                $a.workflow_id.as_str(),
-                $a.run_id.as_str(),
-            )
+    let ids = run_ids(task);
+    let key = RunKey::new(ids.namespace_id, ids.workflow_id, ids.run_id);
+    match ids.archetype_id {
+        Some(archetype_id) => standalone::key_of(key, archetype_id),
+        None => key,
+    }
+}
+
+/// The namespace of [`run_key`], without a copy of the other ids.
+pub fn namespace_id(task: &ReplicationTask) -> NamespaceId {
+    run_ids(task).namespace_id.into()
+}
+
+fn run_ids(task: &ReplicationTask) -> RunIds<'_> {
+    macro_rules! ids {
+        ($a:expr, $archetype_id:expr) => {
+            RunIds {
+                namespace_id: &$a.namespace_id,
+                workflow_id: &$a.workflow_id,
+                run_id: &$a.run_id,
+                archetype_id: $archetype_id,
+            }
         };
     }
     match &task.attributes {
-        Some(Attributes::HistoryTaskAttributes(a)) => key!(a),
-        Some(Attributes::SyncActivityTaskAttributes(a)) => key!(a),
-        Some(Attributes::SyncHsmAttributes(a)) => key!(a),
-        Some(Attributes::BackfillHistoryTaskAttributes(a)) => key!(a),
+        Some(Attributes::HistoryTaskAttributes(a)) => ids!(a, None),
+        Some(Attributes::SyncActivityTaskAttributes(a)) => ids!(a, None),
+        Some(Attributes::SyncHsmAttributes(a)) => ids!(a, None),
+        Some(Attributes::BackfillHistoryTaskAttributes(a)) => ids!(a, None),
         Some(Attributes::VerifyVersionedTransitionTaskAttributes(a)) => {
-            standalone::key_of(key!(a), a.archetype_id)
+            ids!(a, Some(a.archetype_id))
         }
-        Some(Attributes::SyncVersionedTransitionTaskAttributes(a)) => {
-            standalone::key_of(key!(a), a.archetype_id)
-        }
+        Some(Attributes::SyncVersionedTransitionTaskAttributes(a)) => ids!(a, Some(a.archetype_id)),
         Some(Attributes::SyncWorkflowStateTaskAttributes(a)) => {
             let state = a.workflow_state.as_ref();
             let info = state.and_then(|s| s.execution_info.as_ref());
-            let run_id = state
-                .and_then(|s| s.execution_state.as_ref())
-                .map(|s| s.run_id.as_str());
-            RunKey::new(
-                info.map_or("", |i| i.namespace_id.as_str()),
-                info.map_or("", |i| i.workflow_id.as_str()),
-                run_id.unwrap_or_default(),
-            )
+            let execution_state = state.and_then(|s| s.execution_state.as_ref());
+            RunIds {
+                namespace_id: info.map_or("", |i| &i.namespace_id),
+                workflow_id: info.map_or("", |i| &i.workflow_id),
+                run_id: execution_state.map_or("", |s| &s.run_id),
+                archetype_id: None,
+            }
         }
-        _ => task
-            .raw_task_info
-            .as_ref()
-            .map(|raw| standalone::key_of(key!(raw), raw.archetype_id))
-            .unwrap_or_default(),
+        _ => match &task.raw_task_info {
+            Some(raw) => ids!(raw, Some(raw.archetype_id)),
+            None => RunIds::default(),
+        },
     }
 }
