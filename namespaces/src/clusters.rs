@@ -1,11 +1,11 @@
 //! The cluster directory: this cluster and those it is connected with, from rows that are guarded by
 //! versions. A reading that does not hold together is rejected whole and the known one stays.
 
-use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
+use std::{collections::HashMap, fmt, sync::Arc};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use cluster_runtime::{Beat, Key, Random, Settings, TaskKind, Tasks};
+use cluster_runtime::{Random, Settings, Tasks};
 use proto_ids::{ClusterName, FailoverVersion, FormatLevel, Release};
 use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterResponse;
 use schema_store::{StoreError, cluster::ClusterStore};
@@ -23,20 +23,14 @@ mod database_id;
 mod format_level;
 pub mod key;
 mod record;
+mod refresh;
 pub mod release;
 pub mod restored;
 pub mod rollback;
 
 use key::SharedKeys;
+pub(crate) use refresh::REFRESH_INTERVAL;
 use rollback::Rollback;
-
-/// How often rows are read.
-pub(crate) static REFRESH_INTERVAL: Key<Duration> = Key::new(
-    "system.clusterMetadataRefreshInterval",
-    Duration::from_secs(10),
-    "How often each host reloads the list of clusters. 0 means the default.",
-)
-.default_if_zero();
 
 /// Tries of a write that others keep overtaking at start.
 const TRIES: usize = 5;
@@ -133,12 +127,7 @@ impl Clusters {
         let topology = read(own.name.clone(), store.as_ref()).await?.topology;
         rules::check_directory(&topology)?;
         let clusters = Self::of(Some(store), topology, keys);
-        let kept = clusters.clone();
-        let beat = tasks.beat();
-        tasks.spawn_restarting(TaskKind::Background, "cluster-refresh", move || {
-            let (kept, settings) = (kept.clone(), settings.clone());
-            async move { kept.keep_fresh(settings, beat).await }
-        });
+        clusters.keep_fresh(settings, tasks);
         Ok(clusters)
     }
 
@@ -281,20 +270,6 @@ impl Clusters {
         self.0.changed.subscribe()
     }
 
-    /// Reads the rows now.
-    pub async fn refresh(&self) -> Result<(), Refusal> {
-        let Some(store) = &self.0.store else {
-            return Ok(());
-        };
-        let directory = read(self.current_name(), store.as_ref()).await?;
-        if let Some(keys) = directory.keys_of(&self.current_name()) {
-            self.0.keys.send_replace(keys);
-        }
-        rules::check_directory(&directory.topology)?;
-        self.publish(directory.topology);
-        Ok(())
-    }
-
     /// Adds a remote cluster, or changes how it is treated. `remote` is what the remote said about itself.
     pub async fn upsert(&self, mut remote: ClusterInfo) -> Result<(), Refusal> {
         // Hosts also write the row, when the remote cluster announces another release.
@@ -361,18 +336,6 @@ impl Clusters {
             .store
             .as_ref()
             .ok_or_else(|| Refusal::Precondition("the cluster metadata is read-only".to_owned()))
-    }
-
-    async fn keep_fresh(&self, settings: Settings, beat: Beat) {
-        loop {
-            let interval = settings.get(&REFRESH_INTERVAL);
-            beat.sleep(interval).await;
-            while let Err(error) = self.refresh().await {
-                tracing::warn!(error = %error, cause = ?std::error::Error::source(&error),
-                    "cannot read the cluster metadata; using cached data");
-                tokio::time::sleep(interval / 2).await;
-            }
-        }
     }
 
     fn publish(&self, topology: Topology) {

@@ -7,6 +7,7 @@ mod dying;
 mod nexus;
 mod partial;
 mod registration_cost;
+mod replaced_database;
 mod rollback;
 
 use std::time::Duration;
