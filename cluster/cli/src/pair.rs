@@ -10,6 +10,7 @@ mod action;
 mod adopt;
 mod apply;
 mod authorities;
+mod beside;
 mod chart_values;
 mod company_ca;
 mod connect;

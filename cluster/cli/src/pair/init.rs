@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use super::{
     authorities::{Authorities, GATEWAY, WITNESS},
+    beside,
     company_ca::CompanyCas,
     description::{self, Backups, Database, Description, Namespace, Protection, Site},
     directory::Directory,
@@ -86,6 +87,10 @@ pub struct InitArgs {
     /// The Temporal cluster to migrate from.
     #[command(flatten)]
     pub temporal: TemporalArgs,
+    /// The directory of another pair. The new pair gets other failover versions, and must have other
+    /// names and databases. Repeat it for each of your pairs.
+    #[arg(long, value_name = "DIR", conflicts_with = "from_temporal")]
+    pub beside: Vec<PathBuf>,
     /// Directory to create.
     #[arg(long, default_value = "pair")]
     pub dir: PathBuf,
@@ -104,6 +109,7 @@ struct PairFiles {
 
 pub(super) async fn run(args: &InitArgs) -> anyhow::Result<ExitCode> {
     let mut description = describe(args)?;
+    beside::fit(&mut description, &args.beside)?;
     from_temporal::add(&args.temporal, &mut description).await?;
     let report = create(&args.dir, &description, &args.company)?;
     args.output.print(&report, |report| {

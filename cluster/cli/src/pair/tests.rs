@@ -1,5 +1,6 @@
 //! The rules of a pair, without servers. `scenarios/deploy` runs the commands on real ones.
 
+mod beside;
 mod description;
 mod edits;
 mod files;
