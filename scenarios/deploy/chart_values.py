@@ -39,6 +39,10 @@ REFUSED = [
     ("gateway", "web.enabled=true", "web.enabled needs a cluster"),
     ("west", "gateway.enabled=true,gateway.clusters={west},gateway.tls.requireClientAuth=true", "set gateway.tls.secretName"),
     ("gateway", "gateway.clusters=null", "set gateway.clusters"),
+    ("west", "server.image.repository=registry:5000/meridian:1", "must not have a tag"),
+    ("west", "gateway.enabled=true,gateway.clusters={west},server.tls.frontend.secretName=tls", "set gateway.clusterTls"),
+    ("west", f"{ON_FILES},server.backups.volume.persistentVolumeClaim.readOnly=true", "remove persistentVolumeClaim.readOnly"),
+    ("west", "server.podDisruptionBudget.minAvailable=0,server.podDisruptionBudget.maxUnavailable=1", "only one of minAvailable"),
 ]
 
 
@@ -69,6 +73,8 @@ def check_releases_without_a_cluster() -> None:
     objects = render(example("witness"))
     assert set(objects) == {"StatefulSet/witness", "Service/witness", "Certificate/witness", "Service/metrics"}
     assert pod_of(objects["StatefulSet/witness"])["volumes"][0]["secret"]["secretName"] == objects["Certificate/witness"]["spec"]["secretName"]
+    service = render(example("witness"), "--set=witness.service.loadBalancerSourceRanges={192.0.2.0/24}")["Service/witness"]
+    assert service["spec"]["loadBalancerSourceRanges"] == ["192.0.2.0/24"]
     witness = render(example("witness"), "--set=witness.persistence.existingClaim=mine")["StatefulSet/witness"]
     assert "volumeClaimTemplates" not in witness["spec"]
     assert {"name": "data", "persistentVolumeClaim": {"claimName": "mine"}} in pod_of(witness)["volumes"]
@@ -163,6 +169,8 @@ def check_generated_values(folder: Path) -> None:
         pods = [pod_of(it) for it in objects.values() if it["kind"] in ("Deployment", "StatefulSet")]
         mounted = {volume["secret"]["secretName"] for pod in pods for volume in pod["volumes"] if "secret" in volume}
         assert mounted - {"meridian-config"} == {it["metadata"]["name"] for it in items[1:]}, release
+        variables = {variable["name"] for pod in pods for variable in pod["containers"][0].get("env", [])}
+        assert ("MERIDIAN_VALUES_DIGEST" in variables) == (release in ("witness", "gateway")), release
 
     def checksum(*flags: str) -> str:
         frontend = render(f"--values={pair}/west/values.yaml", *flags)["Deployment/frontend"]

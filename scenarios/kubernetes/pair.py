@@ -74,19 +74,24 @@ class Jobs:
         self.record = self.box.write("calls", "")
         self.application = [self.record, "gateway.example.com:7240", self.pair / "client"]
         self.active = "west"
+        self.may_have_restarted: set[str] = set()
 
     def install(self) -> None:
         for site in SITES:
             self.cloud.database.create(site)
         witness_volume = self.cloud.node.isolation.create_folder("witness")
         self.cloud.add_volume(witness_volume, "ReadWriteOnce")
+        platform = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace_of("east"), "labels": {"team": "platform"}}}
+        self.releases.kubectl("east", "apply", "-f", self.box.write("namespace.json", json.dumps(platform)))
         section = "Install the pair"
         typed = [line for block in self.guide.remaining if block.section == section for line in commands_in(block.text)]
         output = self.guide.run(section)
         assert len(typed) <= COMMANDS_MAX and commands_in(output) == typed[1:], f"the guide differs from the printed commands:\n{output}"
         assert "orders is active in west; protection: automatic" in output, output
         assert (witness_volume / "witness.db").exists()
+        assert "team=platform" in self.releases.kubectl("east", "get", "namespace", namespace_of("east"), "--show-labels")
         self._check_contexts()
+        self._check_second_pair(typed[0])
         self.guide.run("Connect workers")
         inside = f"--tls-server-name east-meridian-gateway.{namespace_of('east')}.svc"
         meridian(f"namespace describe -n orders --address gateway.example.com:7240 {certificate(self.pair, 'client')} {inside}")
@@ -106,7 +111,7 @@ class Jobs:
         self._paste_step(self.guide.run("Configure backups"), "east")
 
     def upgrade(self) -> None:
-        self.guide.run("Upgrade")
+        assert "witness: it does not report the current values" in self.guide.run("Upgrade")
         self.releases.wait_for_rollouts()
         images = {pod["spec"]["containers"][0]["image"] for pod in self.releases.all_pods()}
         assert images == {IMAGES["NEW_IMAGE"]}, images
@@ -131,6 +136,16 @@ class Jobs:
         before = self.releases.containers()
         self._paste_step(self.guide.run("Renew the certificates"), "witness")
         assert self.releases.containers() == before
+
+    def replace_standby_database(self) -> None:
+        """East's values do not change, so Helm replaces no pod. The pods must restart by themselves."""
+        self.cloud.database.drop("east")
+        self.cloud.database.create("east")
+        refused = self._shell("meridian pair apply --timeout 2s || true")
+        step = next(line for line in refused.splitlines() if line.startswith("  east: "))
+        self._shell(step.split(" run: ")[-1])
+        self._shell("meridian pair apply --timeout 5m")
+        self.may_have_restarted |= {pod["metadata"]["name"] for pod in self.releases.pods("east")}
 
     def lose_and_rebuild_west(self) -> None:
         """Disconnects west's pods without warning, so that they cannot hand anything over, and deletes the site and its database."""
@@ -167,7 +182,8 @@ class Jobs:
         failed = application.entries(self.record, "failed")
         assert not failed, f"calls have failed during {job}: {failed}"
         wait_for("all pods are ready", lambda: all(map(is_ready, self.releases.all_pods())))
-        restarted = [pod["metadata"]["name"] for pod in self.releases.all_pods() if pod["status"]["containerStatuses"][0]["restartCount"]]
+        restarted = {pod["metadata"]["name"] for pod in self.releases.all_pods() if pod["status"]["containerStatuses"][0]["restartCount"]}
+        restarted -= self.may_have_restarted
         assert not restarted, f"these pods have restarted during {job}: {restarted}"
         self.box.processes.require_running()
         self.cloud.require_running()
@@ -175,7 +191,19 @@ class Jobs:
     def _paste_step(self, output: str, target: str) -> None:
         """Runs the commands that `meridian pair` has printed. The guide has done the same, so they change nothing."""
         step = next(line for line in output.splitlines() if line.startswith(f"  {target}: "))
-        run("bash", "-c", step.split("; run: ")[1], cwd=self.box.folder, env=self.variables)
+        self._shell(step.split("; run: ")[1])
+
+    def _shell(self, line: str) -> str:
+        return run("bash", "-c", line, cwd=self.box.folder, env=self.variables)
+
+    def _check_second_pair(self, init: str) -> None:
+        """Another pair with the same names and contexts must change nothing, also if its commands continue after a failure."""
+        secrets = partial(self.releases.kubectl, "west", "get", "secrets", "-o", "yaml")
+        before = secrets()
+        commands = [line for line in commands_in(self._shell(f"{init} --dir second")) if "second/west" in line]
+        for command, error in zip(commands, ["field is immutable", "secrets of another pair"], strict=True):
+            assert error in self._shell(f"! (WEST_PASSWORD=other; {command}) 2>&1"), command
+        assert secrets() == before
 
     def _check_contexts(self) -> None:
         """The install proves its contexts only if a wrong one fails."""
@@ -211,7 +239,8 @@ def main(context: str, tools: str) -> None:
         box.stack.callback(releases.save_state)
         jobs = Jobs(Cloud(node, NAMES, RECORDS), releases)
         changes = (jobs.install, jobs.add_client, jobs.configure_backups, jobs.upgrade)
-        for job in (*changes, jobs.delete_history_pod, jobs.evict_frontends, jobs.renew_certificates, jobs.lose_and_rebuild_west):
+        losses = (jobs.replace_standby_database, jobs.lose_and_rebuild_west)
+        for job in (*changes, jobs.delete_history_pod, jobs.evict_frontends, jobs.renew_certificates, *losses):
             began = time.monotonic()
             job()
             jobs.check(job.__name__)

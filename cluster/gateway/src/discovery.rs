@@ -9,6 +9,7 @@ use std::{
 
 use certs::Store;
 use cluster_rpc::ClusterToken;
+use cluster_runtime::helm_values::DIGEST_KEY;
 use proto_failover::meridian::failover::v1::{GatewayReport, LoadedFile};
 
 use crate::{
@@ -21,13 +22,15 @@ pub(crate) struct Discovery {
     pub gateway: String,
     pub token: ClusterToken,
     pub certificates: Vec<Store>,
+    pub values_digest: Option<String>,
     pub proxy: Arc<Proxy>,
 }
 
 impl Discovery {
     /// Describes this gateway to the clusters.
     pub(crate) fn report(&self) -> GatewayReport {
-        let files = BTreeSet::from_iter(self.certificates.iter().flat_map(Store::digests));
+        let mut files = BTreeSet::from_iter(self.certificates.iter().flat_map(Store::digests));
+        files.extend((self.values_digest.clone()).map(|digest| (DIGEST_KEY.into(), digest)));
         let files = files.into_iter().map(|(path, digest)| LoadedFile {
             path: path.display().to_string(),
             digest,

@@ -17,6 +17,8 @@ pub struct Options {
     pub security: Security,
     /// The certificate files of both sides, which the gateway reports to the clusters.
     pub certificates: Vec<Store>,
+    /// The digest of its Helm values, which it reports too.
+    pub values_digest: Option<String>,
     /// For reading the routes. It is never added to a client's call.
     pub token: ClusterToken,
     /// The gRPC port.
@@ -52,6 +54,7 @@ impl Options {
             clusters: watch::channel(clusters).1,
             security: Security::Plain,
             certificates: Vec::new(),
+            values_digest: None,
             token: ClusterToken::default(),
             grpc: Port::plain(listen),
             http: None,

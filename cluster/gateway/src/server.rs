@@ -184,6 +184,7 @@ fn connect(
         gateway: options.name.clone(),
         token: options.token.clone(),
         certificates: options.certificates.clone(),
+        values_digest: options.values_digest.clone(),
         proxy: proxy.clone(),
     });
     tasks.spawn(

@@ -6,6 +6,7 @@ pub mod causes;
 pub mod clock;
 pub mod config_text;
 pub mod env;
+pub mod helm_values;
 mod log_fields;
 pub mod network;
 pub mod overload;

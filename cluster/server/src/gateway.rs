@@ -14,6 +14,7 @@ use cluster_gateway::{Gateway, Options, Port};
 use cluster_rpc::{ClusterToken, Security};
 use cluster_runtime::{
     Env, Metrics, TaskKind, Tasks,
+    helm_values::DIGEST_VARIABLE,
     telemetry::{LogFormat, init_logs},
 };
 use futures::future::LocalBoxFuture;
@@ -170,6 +171,7 @@ impl GatewayArgs {
             call_bytes_max: self.memory_flag.bytes(self.max_call_memory_mib),
             clusters: list.follow(certificates.tasks).await?,
             http_hosts: self.http_allowed_host.clone(),
+            values_digest: std::env::var(DIGEST_VARIABLE).ok(),
             ..Options::new(name, self.listen, Vec::new())
         };
         if let Some(address) = self.http_listen {

@@ -8,11 +8,15 @@ use clap::Args;
 use cluster_rpc::serve::{Listener, ServeOptions};
 use cluster_runtime::{
     Env, TaskKind, Tasks,
+    helm_values::{DIGEST_HEADER, DIGEST_VARIABLE},
     telemetry::{LogFormat, init_logs},
 };
 use futures::future::LocalBoxFuture;
+use http::HeaderValue;
 use replication_witness::Clients;
 use schema_sql::Options;
+use tonic::service::Routes;
+use tower::util::MapResponseLayer;
 
 use crate::{commands::StopSignal, revocations};
 
@@ -122,10 +126,20 @@ pub(crate) async fn start(
             certificates.watch(certs::Store::LOOK_EVERY).await;
         });
     }
-    listener.serve(
-        &tasks,
-        "witness",
-        replication_witness::routes(store.record, env.random.number(), clients),
-    );
+    let routes = replication_witness::routes(store.record, env.random.number(), clients);
+    listener.serve(&tasks, "witness", with_values_digest(routes)?);
     Ok(tasks)
+}
+
+/// Lets `meridian pair` see which Helm values the witness runs.
+fn with_values_digest(routes: Routes) -> anyhow::Result<Routes> {
+    let Ok(digest) = std::env::var(DIGEST_VARIABLE) else {
+        return Ok(routes);
+    };
+    let digest = HeaderValue::try_from(digest).context(DIGEST_VARIABLE)?;
+    let add_header = MapResponseLayer::new(move |mut response: http::Response<_>| {
+        response.headers_mut().insert(DIGEST_HEADER, digest.clone());
+        response
+    });
+    Ok(routes.into_axum_router().layer(add_header).into())
 }

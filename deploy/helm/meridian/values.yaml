@@ -1,8 +1,10 @@
 # One release is one cluster, or only gateways or a witness. No value selects the active cluster of a namespace.
 fullnameOverride: ""
-# `meridian pair` sets this, and checks that the servers report it. With it, a change of the rules for
+# `meridian pair` sets this, and checks that the pods report it. With it, a change of the rules for
 # certificates and tokens, or of `archival`, restarts no pod. It needs an image of 0.7.0 or later.
 valuesDigest: ""
+# `meridian pair` sets this too. The chart refuses a namespace that has the secrets of another pair.
+pairId: ""
 imagePullSecrets: []
 serviceAccount:
   create: false
@@ -49,7 +51,9 @@ server:
   frontend:
     # Each service also takes a nodePort, unless its type is ClusterIP. Here it applies to `port`.
     # `healthPort: 9090`, with an optional healthNodePort, adds the port that HAProxy checks. That
-    # port also serves the metrics, without TLS.
+    # port also serves the metrics, without TLS. This service, peerService and those of the gateway and
+    # the witness also take loadBalancerSourceRanges, loadBalancerClass, externalTrafficPolicy and
+    # publishNotReadyAddresses.
     service: { type: ClusterIP, port: 7233, httpPort: 7243, annotations: {} }
     # For other clusters and operators. It exists if tls.peer is set.
     peerService: { type: ClusterIP, port: 7237, annotations: {} }

@@ -17,6 +17,7 @@ use super::{
     directory::Directory,
     files,
     guard::{Departure, Edit},
+    helm_commands::{HelmCommands, run_lines},
     observed::Observed,
     plan,
     report::{DirectoryArgs, PairReport},
@@ -96,7 +97,8 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
         may_reduce_protection: args.reduce_protection,
     };
     // No later run would print these steps, so they are printed after a failure too.
-    let unobservable = Steps::new(&description, &directory)?.unobservable(&report.files);
+    let mut unobservable = Steps::new(&description, &directory)?.unobservable(&report.files);
+    unobservable.extend(uninstall_dropped(&before, &description, &directory));
     if let Err(error) = convergence.run(&mut directory, &mut report).await {
         for step in report.steps.iter().chain(&unobservable) {
             tell!("still to do: {step}");
@@ -204,6 +206,25 @@ fn database_id(site: &str, observed: &Observed) -> Option<String> {
             .find_map(|cluster| cluster.peers.get(site))
     });
     record.map(|record| record.cluster_id.clone())
+}
+
+/// Returns a step for each Helm release that the edit has removed.
+fn uninstall_dropped(
+    before: &Description,
+    after: &Description,
+    directory: &Directory,
+) -> Vec<Step> {
+    let (Some(old), Some(new)) = (&before.kubernetes, &after.kubernetes) else {
+        return Vec::new();
+    };
+    let dropped = (old.releases.keys()).filter(|name| !new.releases.contains_key(*name));
+    let steps = dropped.filter_map(|name| {
+        let uninstall = run_lines(&[HelmCommands::of(name, before, directory)?.uninstall()]);
+        let text =
+            format!("pair.toml no longer has this release; once nothing uses it, {uninstall}");
+        Some(Step::new(name, text))
+    });
+    steps.collect()
 }
 
 fn revoke_dropped(

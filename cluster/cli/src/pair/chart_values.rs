@@ -4,6 +4,7 @@
 
 use std::net::Ipv4Addr;
 
+use cluster_runtime::helm_values::DIGEST_KEY;
 use serde_json::json;
 
 use super::{
@@ -16,8 +17,6 @@ const SITE_GATEWAYS: &str = include_str!("templates/gateway-values.yaml");
 const WITNESS: &str = include_str!("templates/witness-values.yaml");
 const GATEWAYS: &str = include_str!("templates/gateway-release.yaml");
 
-/// The chart's value for the digest, and the path under which a server reports it.
-pub(super) const DIGEST_KEY: &str = "valuesDigest";
 const DIGEST_LENGTH: usize = 16;
 
 /// Returns a site's values. `values` has what the site shares with one that runs on hosts.
@@ -35,24 +34,32 @@ pub(super) fn of_site(description: &Description, site: &Site, mut values: Values
     let Some(kubernetes) = &description.kubernetes else {
         return values.fill(SITE);
     };
-    values = values
-        .with("image", image(kubernetes))
-        .with("dns_annotation", dns_annotation(&site.address));
+    values = values.with("dns_annotation", dns_annotation(&site.address));
     if let Some(section) = &description.backups {
         // The chart generates `archival` from this.
         values = values
             .with("archival", "")
             .with("backups", backups(section));
     }
-    let digest = certs::digest(values.fill(SITE).as_bytes());
+    of_release(kubernetes, values, SITE)
+}
+
+/// Fills a release's template, with the lines that all releases have.
+fn of_release(kubernetes: &Kubernetes, mut values: Values, template: &str) -> String {
+    values = values.with("image", image(kubernetes));
+    if let Some(id) = &kubernetes.id {
+        let line = format!("pairId: \"{id}\"    # the chart refuses the secrets of another pair");
+        values = values.with("pair_id", line);
+    }
+    let digest = certs::digest(values.fill(template).as_bytes());
     let line = format!(
         "{DIGEST_KEY}: \"{}\"    # `meridian pair apply` checks that the pods report it",
         &digest[..DIGEST_LENGTH]
     );
-    values.with("digest", line).fill(SITE)
+    values.with("digest", line).fill(template)
 }
 
-/// Returns the digest in a site's values, unless the operator has deleted it.
+/// Returns the digest in a release's values, unless the operator has deleted it.
 pub(super) fn digest_in(values: &str) -> Option<&str> {
     let line = values
         .lines()
@@ -63,20 +70,30 @@ pub(super) fn digest_in(values: &str) -> Option<&str> {
 pub(super) fn of_witness(description: &Description, kubernetes: &Kubernetes, host: &str) -> String {
     let mut sites = Vec::from_iter(description.sites.iter().map(|site| &site.name));
     sites.sort_unstable();
-    Values::default()
-        .with("image", image(kubernetes))
+    let values = Values::default()
         .with("sites", json!(sites))
         .with("host", host)
         .with("port", description.port_of_witness())
-        .with("dns_annotation", dns_annotation(host))
-        .fill(WITNESS)
+        .with("dns_annotation", dns_annotation(host));
+    of_release(kubernetes, values, WITNESS)
 }
 
 pub(super) fn of_gateways(description: &Description, kubernetes: &Kubernetes) -> String {
-    Values::default()
-        .with("image", image(kubernetes))
-        .with("frontends", json!(render::frontends(description)))
-        .fill(GATEWAYS)
+    let values = Values::default().with("frontends", json!(render::frontends(description)));
+    of_release(kubernetes, values, GATEWAYS)
+}
+
+/// Helm silently uses the last of two equal keys, which drops generated values or the operator's.
+pub(super) fn check_unique_keys(values: &str) -> anyhow::Result<()> {
+    let parsed = serde_saphyr::from_str::<serde_json::Value>(values);
+    match parsed.as_ref().map_err(|error| error.without_snippet()) {
+        Err(serde_saphyr::Error::DuplicateMappingKey { location, .. }) => anyhow::bail!(
+            "line {} repeats a key, and Helm would ignore the earlier one; merge the two",
+            location.line()
+        ),
+        // Helm reports other errors itself, and accepts some YAML that is not JSON.
+        _ => Ok(()),
+    }
 }
 
 /// The comment separates the image from the lines that operators edit, such as `replicaCount`, because
@@ -85,7 +102,7 @@ fn image(kubernetes: &Kubernetes) -> String {
     let (repository, tag) = kubernetes.repository_and_tag();
     format!(
         "image: {{ repository: \"{repository}\", tag: \"{tag}\" }}\n\
-         # Add your own values below. `meridian pair` keeps them."
+         # Add your own values below, without repeating a key. `meridian pair` keeps them."
     )
 }
 

@@ -15,6 +15,7 @@ use cluster_runtime::terminal::{shell_option, shell_word};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    chart_values,
     description::{self, Description},
     disk,
     files::Files,
@@ -199,6 +200,12 @@ impl Directory {
                 (None, Some(current)) if current != base => continue,
                 (new, _) => new.cloned(),
             };
+            if let Some(text) = wanted.as_ref().filter(|_| name.ends_with("/values.yaml")) {
+                // The operator looks for the line in the present file.
+                (current.iter().chain([text]))
+                    .try_for_each(|text| chart_values::check_unique_keys(text))
+                    .with_context(|| format!("invalid {}", self.shown(name)))?;
+            }
             if wanted != current {
                 changes.push(FileChange::new(name, current.as_deref(), wanted.as_deref()));
                 writes.insert(name.clone(), wanted);

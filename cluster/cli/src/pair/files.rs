@@ -119,6 +119,13 @@ impl Generator<'_> {
 
     /// The namespace is the first item, because `kubectl apply` creates them in their order.
     fn add_chart_inputs(&mut self, folder: &str, mut items: Vec<Value>, values: String) {
+        let kubernetes = self.description.kubernetes.as_ref();
+        if let Some(id) = kubernetes.and_then(|it| it.id.as_ref()) {
+            // Kubernetes refuses to change the type of a secret, and so to replace another pair's.
+            for secret in &mut items {
+                secret["type"] = format!("meridian/pair-{id}").into();
+            }
+        }
         if let Some(release) = self.description.release(folder) {
             let metadata = json!({ "name": release.namespace });
             let namespace =

@@ -13,6 +13,9 @@ use super::{
 /// Makes `kubectl create` print the object, so that `kubectl apply` can create or update it.
 const PRINT: &str = "--dry-run=client -o json";
 
+/// A plain `kubectl apply` would remove the labels with which others have applied the namespace.
+const OWN_FIELDS: &str = "--server-side --field-manager meridian";
+
 pub(super) struct HelmCommands<'a> {
     name: &'a str,
     release: &'a Release,
@@ -43,10 +46,12 @@ impl<'a> HelmCommands<'a> {
         let mut secrets = self.apply_secrets();
         if self.is_site() {
             let variable = format!("{}_PASSWORD", self.name.to_uppercase().replace('-', "_"));
+            // The password comes second, because only the pair's secrets can refuse another pair.
             // With `:?`, an unset variable does not replace the password with an empty one.
             secrets = format!(
-                "kubectl create secret generic meridian-database \
-                 --from-literal=password=\"${{{variable}:?}}\" {PRINT} | {secrets} -f -"
+                "{secrets} && kubectl create secret generic meridian-database \
+                 --from-literal=password=\"${{{variable}:?}}\" {PRINT} | {} apply -f -",
+                self.kubectl()
             );
         }
         self.with_upgrade(secrets)
@@ -55,14 +60,18 @@ impl<'a> HelmCommands<'a> {
     /// Returns the lines that move a site to another database. A rolling update would run pods with
     /// both databases behind one address.
     pub(super) fn reinstall(&self) -> Vec<String> {
-        let mut lines = vec![format!(
+        let mut lines = vec![self.uninstall()];
+        lines.extend(self.install());
+        lines
+    }
+
+    pub(super) fn uninstall(&self) -> String {
+        format!(
             "helm uninstall {} --kube-context {} -n {} --cascade foreground --wait",
             self.name,
             shell_word(&self.release.context),
             self.release.namespace
-        )];
-        lines.extend(self.install());
-        lines
+        )
     }
 
     /// Returns the lines that apply changed values. Those can name secrets that are new.
@@ -71,7 +80,8 @@ impl<'a> HelmCommands<'a> {
     }
 
     pub(super) fn apply_secrets(&self) -> String {
-        format!("{} apply -f {}", self.kubectl(), self.file("secrets.json"))
+        let file = self.file("secrets.json");
+        format!("{} apply {OWN_FIELDS} -f {file}", self.kubectl())
     }
 
     fn with_upgrade(&self, secrets: String) -> Vec<String> {
@@ -131,7 +141,14 @@ impl<'a> HelmCommands<'a> {
     }
 
     fn file(&self, name: &str) -> String {
-        self.directory.shown(&format!("{}/{name}", self.name))
+        let path = self.directory.named.join(self.name).join(name);
+        let path = path.display().to_string();
+        // Both programs read `-f` as a line of CSV.
+        if path.contains([',', '"']) {
+            shell_word(&format!("\"{}\"", path.replace('"', "\"\"")))
+        } else {
+            shell_word(&path)
+        }
     }
 }
 

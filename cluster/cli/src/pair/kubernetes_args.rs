@@ -64,6 +64,7 @@ impl KubernetesArgs {
             namespace.clone_into(&mut release.namespace);
         }
         Ok(Some(Kubernetes {
+            id: Some(format!("{:08x}", uuid::Uuid::new_v4().as_fields().0)),
             image: image.clone(),
             chart: self.chart.as_deref().unwrap_or(DEFAULT_CHART).to_owned(),
             releases,

@@ -19,6 +19,8 @@ pub(super) struct Observed {
     pub clusters: BTreeMap<String, Cluster>,
     /// The members of the witness that have responded, by address.
     pub witness: BTreeMap<String, Served>,
+    /// The digest of the witness's Helm values, if it has a release and has reported one.
+    pub witness_values: Option<String>,
     /// Why the others have not, by site name or member address.
     pub errors: BTreeMap<String, String>,
     /// The sites that run, but reject the certificate of the directory's operator.

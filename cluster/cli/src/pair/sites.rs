@@ -9,6 +9,7 @@ use std::{
 use anyhow::{Context, ensure};
 use certs::{Served, ServerVerifier, Source, Store};
 use cluster_cli_connection::{TlsFiles, Unreachable};
+use cluster_runtime::helm_values::DIGEST_HEADER;
 use futures::future::join_all;
 use namespaces_keys::{BackupSetting, Setting, SyncPair};
 use proto_failover::meridian::failover::v1::{
@@ -23,6 +24,7 @@ use tokio::net::TcpStream;
 use tonic::Code;
 
 use super::{
+    authorities::WITNESS,
     description::{Description, host_of},
     observed::{Cluster, Observed, Replica},
     waiting::limited,
@@ -39,7 +41,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Sites<'a> {
     pub description: &'a Description,
-    credentials: PathBuf,
+    root: PathBuf,
     operator: &'a Operator,
 }
 
@@ -47,7 +49,7 @@ impl<'a> Sites<'a> {
     pub(super) fn new(description: &'a Description, root: &Path, operator: &'a Operator) -> Self {
         Self {
             description,
-            credentials: root.join(OPERATOR),
+            root: root.to_owned(),
             operator,
         }
     }
@@ -58,9 +60,13 @@ impl<'a> Sites<'a> {
             .description
             .site(name)
             .with_context(|| format!("{name} is not a site of this pair"))?;
-        let [ca, certificate, key] = self.credential_files().map(Some);
+        self.connect_as(OPERATOR, &site.frontend()).await
+    }
+
+    async fn connect_as(&self, holder: &str, address: &str) -> anyhow::Result<Server> {
+        let [ca, certificate, key] = self.credential_files(holder).map(Some);
         let mut args = ConnectArgs::direct(
-            &site.frontend(),
+            address,
             &TlsFiles {
                 ca,
                 certificate,
@@ -102,7 +108,13 @@ impl<'a> Sites<'a> {
         }
         for (member, result) in members.into_iter().zip(witness) {
             match result {
-                Ok(served) => observed.witness.extend([(member, served)]),
+                Ok(served) => {
+                    if self.description.release(WITNESS).is_some() {
+                        let digest = limited(self.read_witness_values(&member)).await;
+                        observed.witness_values = digest.ok();
+                    }
+                    observed.witness.insert(member, served);
+                }
                 Err(error) => observed.errors.extend([(member, cause(&error))]),
             }
         }
@@ -178,7 +190,7 @@ impl<'a> Sites<'a> {
     }
 
     async fn read_certificate(&self, address: &str) -> anyhow::Result<Served> {
-        let [ca, certificate, key] = self.credential_files();
+        let [ca, certificate, key] = self.credential_files(OPERATOR);
         let store = Store::open(Source::mutual(ca, certificate, key)).await?;
         let mut client =
             Arc::unwrap_or_clone(store.client().config().context("the operator has no CA")?);
@@ -200,8 +212,20 @@ impl<'a> Sites<'a> {
             .context("timed out")??)
     }
 
-    fn credential_files(&self) -> [PathBuf; 3] {
-        ["ca.pem", "operator.pem", "operator.key"].map(|name| self.credentials.join(name))
+    /// The witness does not trust the operator's CA. It accepts a connection with its own certificate,
+    /// and refuses each call on it, but every response has the digest.
+    async fn read_witness_values(&self, address: &str) -> anyhow::Result<String> {
+        let witness = self.connect_as(WITNESS, address).await?;
+        let response = (witness.failover().get_status(GetStatusRequest::default())).await;
+        let refusal = response.err().context("this is not a witness")?;
+        let digest = refusal.metadata().get(DIGEST_HEADER).context("no digest")?;
+        Ok(digest.to_str()?.to_owned())
+    }
+
+    fn credential_files(&self, holder: &str) -> [PathBuf; 3] {
+        let folder = self.root.join(holder);
+        let own = |extension| folder.join(holder).with_extension(extension);
+        [folder.join("ca.pem"), own("pem"), own("key")]
     }
 }
 

@@ -109,6 +109,7 @@ impl<'a> Steps<'a> {
             );
         }
         steps.extend(self.for_connected_gateways(observed));
+        steps.extend(self.for_gateway_values(observed));
         steps
     }
 
@@ -117,7 +118,10 @@ impl<'a> Steps<'a> {
         &self,
         changes: impl IntoIterator<Item = &'c FileChange>,
     ) -> Vec<Step> {
-        self.for_changed(changes.into_iter().map(|change| change.path.as_str()))
+        let changes = Vec::from_iter(changes);
+        let mut steps = self.for_changed(changes.iter().map(|change| change.path.as_str()));
+        steps.extend(self.for_new_gateway_release(&changes));
+        steps
     }
 
     /// Returns the steps for the holders that only call the clusters, in a phase of a CA's replacement.
@@ -375,7 +379,9 @@ impl<'a> Steps<'a> {
         let silent = format!("cannot reach {member}: {}", observed.error(member));
         if let Some(commands) = self.commands(WITNESS) {
             return Some(match observed.witness.get(member) {
-                Some(served) if self.is_current(served) => return None,
+                Some(served) if self.is_current(served) => {
+                    return self.for_witness_values(observed);
+                }
                 Some(_) => format!(
                     "it has an older secret; {}",
                     run_lines(&[commands.apply_secrets()])

@@ -9,7 +9,9 @@ use anyhow::ensure;
 use cluster_archive::LiveArchives;
 use cluster_audit::{Action, Actor, AuditLog};
 use cluster_authorization::{Authorization, Options};
-use cluster_runtime::{TaskKind, Tasks, config_text::without_reloaded_sections};
+use cluster_runtime::{
+    TaskKind, Tasks, config_text::without_reloaded_sections, helm_values::DIGEST_KEY,
+};
 use proto_failover::meridian::failover::v1::LoadedFile;
 use schema_http::WebClient;
 use tokio::sync::watch;
@@ -22,9 +24,6 @@ use crate::config::{self, NodeConfig};
 
 const READ_EVERY: Duration = Duration::from_secs(2);
 const REASON: &str = "its file has changed";
-/// The Helm chart's value that identifies the values of `meridian pair`. The chart writes it into
-/// the configuration as a comment, which earlier releases ignore.
-const VALUES_DIGEST: &str = "valuesDigest";
 
 /// The configuration that this host runs.
 #[derive(Clone)]
@@ -168,11 +167,12 @@ impl Sections {
     }
 }
 
+/// The chart writes the digest into the configuration as a comment, which earlier releases ignore.
 fn helm_values(text: &str) -> Option<LoadedFile> {
-    let prefix = format!("# {VALUES_DIGEST}: ");
+    let prefix = format!("# {DIGEST_KEY}: ");
     let digest = text.lines().find_map(|line| line.strip_prefix(&prefix))?;
     Some(LoadedFile {
-        path: VALUES_DIGEST.to_owned(),
+        path: DIGEST_KEY.to_owned(),
         digest: digest.to_owned(),
         ..LoadedFile::default()
     })

@@ -21,6 +21,11 @@ labels: {{- include "meridian.labels" . | nindent 2 }}
 {{ (get (first .).Values.server.tls (last .)).secretName | default (printf "%s-%s-tls" (include "meridian.name" (first .)) (last .)) }}
 {{- end }}
 
+{{/* Takes the values of a service. */}}
+{{- define "meridian.exposure" -}}
+{{ pick . "type" "loadBalancerSourceRanges" "loadBalancerClass" "externalTrafficPolicy" "publishNotReadyAddresses" | toYaml }}
+{{- end }}
+
 {{- define "meridian.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "meridian.name" .) "default") }}
 {{- end }}
@@ -101,6 +106,9 @@ spread constraint, because the scheduler ignores those on nodes without a zone l
 {{- $component := initial . -}}
 {{- /* Without this policy, a cluster whose database is down would block the drain of its nodes. */ -}}
 {{- $spec := merge (deepCopy (last . | default dict)) (dict "unhealthyPodEvictionPolicy" "AlwaysAllow") -}}
+{{- if not (or (kindIs "invalid" $spec.minAvailable) (kindIs "invalid" $spec.maxUnavailable)) -}}
+{{- fail (printf "set only one of minAvailable and maxUnavailable in the podDisruptionBudget of the %s" (last $component)) -}}
+{{- end -}}
 {{- if not (or (hasKey $spec "minAvailable") (hasKey $spec "maxUnavailable")) -}}
 {{- $_ := set $spec "maxUnavailable" 1 -}}
 {{- end -}}

@@ -65,6 +65,10 @@ spec:
             {{- range $gateway.additionalArgs }}
             - {{ quote . }}
             {{- end }}
+          {{- /* In a cluster's release the servers report the digest, which need not replace a pod. */}}
+          {{- if and .Values.valuesDigest (not (include "meridian.hasCluster" .)) }}
+          env: [{ name: MERIDIAN_VALUES_DIGEST, value: {{ quote .Values.valuesDigest }} }]
+          {{- end }}
           resources: {{ toJson $gateway.resources }}
           ports:
             - { name: grpc, containerPort: 7240 }
@@ -94,7 +98,7 @@ kind: Service
 metadata: {{- include "meridian.metadata" (list . "gateway") | nindent 2 }}
   annotations: {{ toJson $gateway.service.annotations }}
 spec:
-  type: {{ $gateway.service.type }}
+  {{- include "meridian.exposure" $gateway.service | nindent 2 }}
   {{- if .Values.server.dualStack }}
   ipFamilyPolicy: PreferDualStack
   {{- end }}

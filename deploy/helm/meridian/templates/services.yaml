@@ -5,7 +5,7 @@ kind: Service
 metadata: {{- include "meridian.metadata" (list . "frontend") | nindent 2 }}
   annotations: {{ toJson $frontend.service.annotations }}
 spec:
-  type: {{ $frontend.service.type }}
+  {{- include "meridian.exposure" $frontend.service | nindent 2 }}
   {{- if .Values.server.dualStack }}
   ipFamilyPolicy: PreferDualStack
   {{- end }}
@@ -23,7 +23,7 @@ kind: Service
 metadata: {{- include "meridian.metadata" (list . "peer") | nindent 2 }}
   annotations: {{ toJson $frontend.peerService.annotations }}
 spec:
-  type: {{ $frontend.peerService.type }}
+  {{- include "meridian.exposure" $frontend.peerService | nindent 2 }}
   {{- if .Values.server.dualStack }}
   ipFamilyPolicy: PreferDualStack
   {{- end }}

@@ -40,6 +40,9 @@ spec:
             {{- if $witness.tls.revocationList }}
             - --tls-crl=/etc/meridian/witness/ca.crl
             {{- end }}
+          {{- with .Values.valuesDigest }}
+          env: [{ name: MERIDIAN_VALUES_DIGEST, value: {{ quote . }} }]
+          {{- end }}
           resources: {{ toJson $witness.resources }}
           ports:
             - { name: grpc, containerPort: 7230 }
@@ -72,7 +75,7 @@ kind: Service
 metadata: {{- include "meridian.metadata" (list . "witness") | nindent 2 }}
   annotations: {{ toJson $witness.service.annotations }}
 spec:
-  type: {{ $witness.service.type }}
+  {{- include "meridian.exposure" $witness.service | nindent 2 }}
   {{- if .Values.server.dualStack }}
   ipFamilyPolicy: PreferDualStack
   {{- end }}

@@ -72,8 +72,9 @@ impl Backups {
             );
         }
         ensure!(
-            self.key_file.is_none() || self.key_secret.is_none(),
-            "set either key_file or key_secret in [backups]"
+            self.key_file.is_none(),
+            "no pod would have the backups' key file; pass --backup-key-secret to `pair init`, or \
+             set key_secret in [backups] instead"
         );
         Ok(())
     }

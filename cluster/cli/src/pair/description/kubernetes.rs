@@ -15,6 +15,8 @@ const LABEL_MAX: usize = 63;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::pair) struct Kubernetes {
+    /// Marks the secrets as this pair's, so that the commands of another pair cannot replace them.
+    pub id: Option<String>,
     /// REPOSITORY, REPOSITORY:TAG or REPOSITORY@DIGEST.
     pub image: String,
     /// The chart's path or URL, for the printed commands.
@@ -64,6 +66,10 @@ impl Description {
             return Ok(());
         };
         ensure!(self.helm, "[kubernetes] needs helm = true");
+        ensure!(
+            kubernetes.id.as_deref().is_none_or(is_object_name),
+            "the id in [kubernetes] must have only lower-case letters, digits and inner dashes"
+        );
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-/:@".contains(c);
         let image = &kubernetes.image;
         ensure!(

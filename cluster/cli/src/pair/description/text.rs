@@ -70,7 +70,9 @@ fn site(f: &mut Formatter<'_>, site: &Site) -> fmt::Result {
 }
 
 fn kubernetes(f: &mut Formatter<'_>, section: &Kubernetes) -> fmt::Result {
-    writeln!(f, "\n[kubernetes]\nimage = \"{}\"", section.image)?;
+    writeln!(f, "\n[kubernetes]")?;
+    optional(f, "id", section.id.as_ref())?;
+    writeln!(f, "image = \"{}\"", section.image)?;
     writeln!(f, "chart = {}", json!(section.chart))?;
     writeln!(f, "\n[kubernetes.releases]")?;
     section.releases.iter().try_for_each(|(name, release)| {

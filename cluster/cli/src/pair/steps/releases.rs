@@ -1,14 +1,20 @@
 //! Finds the Helm releases whose values have not been applied. Pure.
 //!
-//! A site's values have a digest, which the chart writes into the servers' configuration. A server
-//! reports it once it runs that configuration.
+//! A release's values have a digest, which the chart gives to its pods. A pod reports the digest once
+//! it runs those values.
 
+use std::collections::BTreeSet;
+
+use cluster_runtime::helm_values::DIGEST_KEY;
 use proto_failover::meridian::failover::v1::LoadedFile;
 
-use super::{Need, Steps};
+use super::{Need, Step, Steps};
 use crate::pair::{
-    chart_values::{DIGEST_KEY, digest_in},
+    authorities::{GATEWAY, WITNESS},
+    chart_values::digest_in,
+    directory::FileChange,
     helm_commands::{HelmCommands, run_lines},
+    observed::Observed,
 };
 
 impl Steps<'_> {
@@ -29,6 +35,35 @@ impl Steps<'_> {
             "the pods {pods} have older values, or a release before 0.7.0; {}",
             run_lines(&upgrade.unwrap_or_default())
         )
+    }
+
+    pub(super) fn for_witness_values(&self, observed: &Observed) -> Option<String> {
+        let expected = self.values_digest(WITNESS)?;
+        let upgrade = run_lines(&self.commands(WITNESS)?.upgrade());
+        (observed.witness_values.as_deref() != Some(expected))
+            .then(|| format!("it does not report the current values; {upgrade}"))
+    }
+
+    /// Only the gateways of their own release report a digest. Those of a site follow its servers.
+    pub(super) fn for_gateway_values(&self, observed: &Observed) -> Option<Step> {
+        let expected = self.values_digest(GATEWAY)?;
+        let is_older = |file: &LoadedFile| file.path == DIGEST_KEY && file.digest != expected;
+        let older = observed.gateways().filter(|gateway| {
+            let mut files = gateway.report.iter().flat_map(|report| &report.files);
+            gateway.is_connected && files.any(is_older)
+        });
+        let names = Vec::from_iter(BTreeSet::from_iter(older.map(|it| it.name.as_str())));
+        let text = self.for_older_values(GATEWAY, &names.join(", "));
+        (!names.is_empty()).then(|| Step::new(GATEWAY, text))
+    }
+
+    /// No site can report the gateways of a release that is not installed yet.
+    pub(super) fn for_new_gateway_release(&self, changes: &[&FileChange]) -> Option<Step> {
+        self.values_digest(GATEWAY)?;
+        let install = run_lines(&self.commands(GATEWAY)?.install());
+        let path = format!("{GATEWAY}/values.yaml");
+        let is_new = (changes.iter()).any(|it| it.path == path && it.change == "create");
+        is_new.then(|| Step::new(GATEWAY, format!("its release is new; {install}")))
     }
 
     /// Returns the step for a changed file of a release, unless its pods report that file.

@@ -1,4 +1,6 @@
 # Gateways for workers outside the sites, generated from pair.toml. They need the secrets in secrets.json.
+@digest@
+@pair_id@
 server:
   enabled: false
   @image@

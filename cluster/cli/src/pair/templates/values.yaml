@@ -1,5 +1,6 @@
 # Cluster @name@, generated from pair.toml. It needs the secrets in secrets.json.
 @digest@
+@pair_id@
 server:
   @image@
   replicaCount: 2

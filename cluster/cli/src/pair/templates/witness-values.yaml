@@ -1,4 +1,6 @@
 # The witness, generated from pair.toml. It needs the secret in secrets.json.
+@digest@
+@pair_id@
 server:
   enabled: false
   @image@

@@ -1,6 +1,11 @@
 //! A pair with `[kubernetes]`: its description, its values, and the steps for its releases.
 
-use proto_failover::meridian::failover::v1::{HostFiles, LoadedFile, LoadedFiles};
+use certs::Served;
+use cluster_runtime::helm_values::DIGEST_KEY;
+use proto_failover::meridian::failover::v1::{
+    GatewayReport, GatewayStatus, HostFiles, LoadedFile, LoadedFiles,
+};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde_json::{Value, json};
 
 use super::{ONE_HOST, described, text};
@@ -8,7 +13,7 @@ use crate::{
     certificates::Operator,
     pair::{
         authorities::{Authorities, exist_in},
-        chart_values::{DIGEST_KEY, digest_in},
+        chart_values::digest_in,
         description::Description,
         directory::{Directory, FileChange},
         files::generate,
@@ -24,6 +29,7 @@ const HELM: [(&str, &str); 3] = [
 ];
 const SECTION: &str = "
 [kubernetes]
+id = 'a1'
 image = 'registry:5000/meridian:1'
 chart = 'chart'
 [kubernetes.releases]
@@ -120,7 +126,7 @@ fn releases_and_backups_that_cannot_work_are_rejected() {
         ("'gs://b'\nclaim = 'b'", "only backups on file://"),
         ("'gs://b'\nendpoint = 'http://e'", "only backups on S3"),
         ("'s3://b'\nregion = 'r'\nendpoint = 'e:9000'", "http://HOST"),
-        ("'gs://b'\nkey_file = '/k'\nkey_secret = 'k'", "either"),
+        ("'gs://b'\nkey_file = '/k'", "no pod would have"),
     ] {
         let error = parse(("", ""), &format!("[backups]\nstorage = {keys}")).unwrap_err();
         assert!(format!("{error:#}").contains(expected), "{error:#}");
@@ -180,11 +186,77 @@ fn a_site_has_a_step_until_its_pods_report_the_digest_of_its_values() {
         step.contains("helm upgrade --install west chart --kube-context admin@west -n w"),
         "{step}"
     );
-    let unobservable = Steps::new(&next, &directory)
-        .unwrap()
-        .unobservable(&changes);
-    let targets = Vec::from_iter(unobservable.iter().map(|step| step.target.as_str()));
-    assert_eq!(targets, ["gateway", "witness"]);
+    let steps = Steps::new(&next, &directory).unwrap();
+    assert!(steps.unobservable(&changes).is_empty());
+}
+
+#[test]
+fn the_witness_and_the_gateways_have_a_step_until_they_report_their_values() {
+    let dir = tempfile::tempdir().unwrap();
+    let description = parse(("", ""), "").unwrap();
+    let (directory, changes) = update(&dir, &description);
+    let files = &directory.state.generated;
+    let steps = Steps::new(&description, &directory).unwrap();
+    let once = steps.unobservable(&changes);
+    assert!(
+        once.iter()
+            .any(|step| step.text.contains("--install gateway"))
+    );
+    let upgraded = |witness: &str, gateway: &str| {
+        let pem = files["witness/witness.pem"].as_bytes();
+        let served = Served {
+            certificate: CertificateDer::from_pem_slice(pem).unwrap(),
+            client_issuers: Vec::new(),
+        };
+        let digest = LoadedFile {
+            path: DIGEST_KEY.to_owned(),
+            digest: gateway.to_owned(),
+            ..LoadedFile::default()
+        };
+        let gateway = GatewayStatus {
+            is_connected: true,
+            report: Some(GatewayReport {
+                files: vec![digest],
+                ..GatewayReport::default()
+            }),
+            ..GatewayStatus::default()
+        };
+        let west = Cluster {
+            gateways: vec![gateway],
+            ..Cluster::default()
+        };
+        let observed = Observed {
+            clusters: [("west".to_owned(), west)].into(),
+            witness: [(description.witness_members().remove(0), served)].into(),
+            witness_values: Some(witness.to_owned()),
+            ..Observed::default()
+        };
+        let outstanding = steps.outstanding(&observed).into_iter();
+        let upgrades = outstanding.filter(|step| step.text.contains(" values"));
+        Vec::from_iter(upgrades.map(|step| step.target))
+    };
+    let digest = |release| digest_in(&files[&format!("{release}/values.yaml")]).unwrap();
+    assert_eq!(upgraded("old", "old"), ["witness", "gateway"]);
+    assert!(upgraded(digest("witness"), digest("gateway")).is_empty());
+}
+
+#[test]
+fn values_that_repeat_a_key_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut directory, _) = update(&dir, &parse(("", ""), "").unwrap());
+    let files = directory.state.generated.clone();
+    let values = &files["west/values.yaml"];
+    for edited in [
+        format!("{values}gateway:\n  replicaCount: 3\n"),
+        values.replace("  replicaCount: 2", "  frontend: { replicaCount: 3 }"),
+    ] {
+        std::fs::write(dir.path().join("west/values.yaml"), edited).unwrap();
+        let error = format!("{:#}", directory.update(files.clone()).unwrap_err());
+        assert!(
+            error.contains("west/values.yaml: line") && error.contains("repeats a key"),
+            "{error}"
+        );
+    }
 }
 
 #[test]
