@@ -164,11 +164,10 @@ def check_generated_values(folder: Path) -> None:
     meridian(f"pair init --helm --image meridian:1 {sites} {contexts} --witness 10.0.0.1 --gateway gateway.example.com {backups} --dir {pair}")
     for release in releases:
         items = json.loads((pair / release / "secrets.json").read_text())["items"]
-        assert (items[0]["kind"], items[0]["metadata"]["name"]) == ("Namespace", f"meridian-{release}")
         objects = render(f"--values={pair}/{release}/values.yaml")
         pods = [pod_of(it) for it in objects.values() if it["kind"] in ("Deployment", "StatefulSet")]
         mounted = {volume["secret"]["secretName"] for pod in pods for volume in pod["volumes"] if "secret" in volume}
-        assert mounted - {"meridian-config"} == {it["metadata"]["name"] for it in items[1:]}, release
+        assert mounted - {"meridian-config"} == {it["metadata"]["name"] for it in items}, release
         variables = {variable["name"] for pod in pods for variable in pod["containers"][0].get("env", [])}
         assert ("MERIDIAN_VALUES_DIGEST" in variables) == (release in ("witness", "gateway")), release
 

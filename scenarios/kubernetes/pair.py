@@ -45,7 +45,7 @@ COMMANDS_MAX = 8
 
 def commands_in(script: str) -> list[str]:
     lines = (" ".join(line.split()) for line in script.replace("\\\n", " ").splitlines())
-    return [line for line in lines if line.startswith(("meridian ", "kubectl ", "helm "))]
+    return [line for line in lines if line.startswith(("meridian ", "kubectl ", "(kubectl ", "helm "))]
 
 
 def set_up_workstation(cloud: Cloud, releases: Releases) -> dict[str, str]:

@@ -117,7 +117,6 @@ impl Generator<'_> {
         Ok(())
     }
 
-    /// The namespace is the first item, because `kubectl apply` creates them in their order.
     fn add_chart_inputs(&mut self, folder: &str, mut items: Vec<Value>, values: String) {
         let kubernetes = self.description.kubernetes.as_ref();
         if let Some(id) = kubernetes.and_then(|it| it.id.as_ref()) {
@@ -125,12 +124,6 @@ impl Generator<'_> {
             for secret in &mut items {
                 secret["type"] = format!("meridian/pair-{id}").into();
             }
-        }
-        if let Some(release) = self.description.release(folder) {
-            let metadata = json!({ "name": release.namespace });
-            let namespace =
-                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
-            items.insert(0, namespace);
         }
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
         self.add(folder, "secrets.json", format!("{list:#}\n"));

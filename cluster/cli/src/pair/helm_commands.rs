@@ -13,9 +13,6 @@ use super::{
 /// Makes `kubectl create` print the object, so that `kubectl apply` can create or update it.
 const PRINT: &str = "--dry-run=client -o json";
 
-/// A plain `kubectl apply` would remove the labels with which others have applied the namespace.
-const OWN_FIELDS: &str = "--server-side --field-manager meridian";
-
 pub(super) struct HelmCommands<'a> {
     name: &'a str,
     release: &'a Release,
@@ -43,7 +40,7 @@ impl<'a> HelmCommands<'a> {
 
     /// Returns the lines that install the release in an empty Kubernetes cluster.
     pub(super) fn install(&self) -> Vec<String> {
-        let mut secrets = self.apply_secrets();
+        let mut secrets = format!("{} && {}", self.create_namespace(), self.apply_secrets());
         if self.is_site() {
             let variable = format!("{}_PASSWORD", self.name.to_uppercase().replace('-', "_"));
             // The password comes second, because only the pair's secrets can refuse another pair.
@@ -80,8 +77,14 @@ impl<'a> HelmCommands<'a> {
     }
 
     pub(super) fn apply_secrets(&self) -> String {
-        let file = self.file("secrets.json");
-        format!("{} apply {OWN_FIELDS} -f {file}", self.kubectl())
+        format!("{} apply -f {}", self.kubectl(), self.file("secrets.json"))
+    }
+
+    /// `kubectl apply` would remove the labels with which others have applied an existing namespace.
+    fn create_namespace(&self) -> String {
+        let kubectl = format!("kubectl --context {}", shell_word(&self.release.context));
+        let name = &self.release.namespace;
+        format!("({kubectl} get namespace {name} 2>/dev/null || {kubectl} create namespace {name})")
     }
 
     fn with_upgrade(&self, secrets: String) -> Vec<String> {

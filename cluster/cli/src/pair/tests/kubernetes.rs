@@ -65,7 +65,7 @@ fn yaml(directory: &Directory, name: &str) -> Value {
 fn steps_of_west(description: &Description, directory: &Directory, digest: Option<&str>) -> String {
     let secrets: Value =
         serde_json::from_str(&directory.state.generated["west/secrets.json"]).unwrap();
-    let certificate = secrets["items"][1]["stringData"]["tls.crt"]
+    let certificate = secrets["items"][0]["stringData"]["tls.crt"]
         .as_str()
         .unwrap();
     let loaded = |path: &str, digest: &str| LoadedFile {
