@@ -138,13 +138,9 @@ class Jobs:
         assert self.releases.containers() == before
 
     def replace_standby_database(self) -> None:
-        """East's values do not change, so Helm replaces no pod. The pods must restart by themselves."""
         self.cloud.database.drop("east")
         self.cloud.database.create("east")
-        refused = self._shell("meridian pair apply --timeout 2s || true")
-        step = next(line for line in refused.splitlines() if line.startswith("  east: "))
-        self._shell(step.split(" run: ")[-1])
-        self._shell("meridian pair apply --timeout 5m")
+        self.guide.run("Replace a lost database")
         self.may_have_restarted |= {pod["metadata"]["name"] for pod in self.releases.pods("east")}
 
     def lose_and_rebuild_west(self) -> None:

@@ -334,6 +334,8 @@ fn is_in_doubt(error: &sqlx::Error) -> bool {
 
 /// This error is the operator's fault, and the call can succeed once the privilege is granted.
 const MISSING_PRIVILEGE: &str = "42501";
+/// The same while a database is restored or replaced. A caller must not give up its work for that.
+const MISSING_TABLE: &str = "42P01";
 
 /// Maps the error of a statement that commits.
 fn fail_write(error: sqlx::Error) -> StoreError {
@@ -349,7 +351,7 @@ fn fail(error: sqlx::Error) -> StoreError {
     match (code(&error).as_deref(), &error) {
         // Somebody inserted the same key at the same time.
         (Some("23505"), _) => StoreError::Conflict(text),
-        (Some(MISSING_PRIVILEGE), _) => StoreError::Unavailable(text),
+        (Some(MISSING_PRIVILEGE | MISSING_TABLE), _) => StoreError::Unavailable(text),
         // Bad data, what the schema does not allow, what is too large for a row or an index, and bad statements or
         // a schema that is not ours.
         (Some(code), _)

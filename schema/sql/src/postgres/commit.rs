@@ -44,6 +44,8 @@ SELECT 1";
 /// The error codes that the function raises for broken fences and guards; the message lists them.
 const FENCED: &str = "MD001";
 const CONFLICT: &str = "MD002";
+/// The schema is being restored or replaced.
+const MISSING_FUNCTION: &str = "42883";
 /// The SQLSTATE of a full disk.
 const DISK_FULL: &str = "53100";
 
@@ -126,7 +128,9 @@ fn refusal(batch: &CommitBatch, error: sqlx::Error) -> CommitError {
         }
         // The server's text names a different file each time, so one cause would look like several.
         DISK_FULL => CommitError::Full("PostgreSQL has no space left on a volume".to_owned()),
-        super::MISSING_PRIVILEGE => CommitError::Unavailable(text),
+        super::MISSING_PRIVILEGE | super::MISSING_TABLE | MISSING_FUNCTION => {
+            CommitError::Unavailable(text)
+        }
         // Data, constraints, cardinality (a row twice in one statement), limits: the batch itself is bad.
         code if ["21", "22", "23", "42", "54"]
             .iter()

@@ -76,6 +76,31 @@ async fn a_missing_privilege_is_not_the_callers_fault() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_schema_is_not_the_callers_fault() {
+    use schema_store::{CommitError, StoreError, execution::CommitBatch};
+
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    server.run("postgres", "CREATE DATABASE emptied").await;
+    let options = server.options("emptied");
+    schema_setup(&options).await.expect("set up");
+    let store = schema_sql::open(options).await.expect("open");
+    let empty = "DROP SCHEMA public CASCADE; CREATE SCHEMA public";
+    server.run("emptied", empty).await;
+
+    let error = store.queue.queue_read("any", 0, 1).await.unwrap_err();
+    assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
+    let batch = CommitBatch {
+        lane: "lane".to_owned(),
+        seq: 1,
+        ..CommitBatch::default()
+    };
+    let error = store.execution.commit(batch).await.unwrap_err();
+    assert!(matches!(error, CommitError::Unavailable(_)), "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_tables_and_functions_get_the_rights_of_the_existing_ones() {
     let Some(server) = Server::start().await else {
         return;
