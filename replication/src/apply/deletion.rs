@@ -117,7 +117,10 @@ impl Applier {
         let decision = on_deletion(version, copy, view);
         match decision {
             OnDeletion::Skip | OnDeletion::Remove { .. } => {}
-            OnDeletion::Remember => txn.remember_deletion(key, version).await?,
+            OnDeletion::Remember => {
+                txn.remember_deletion(key, version).await?;
+                txn.log_deletion_of_missing(&key.run_id);
+            }
             OnDeletion::TakeOver => {
                 // The tombstone shows the task that the deletion was confirmed.
                 txn.remember_deletion(key, version).await?;

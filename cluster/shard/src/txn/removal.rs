@@ -3,9 +3,9 @@
 //! Each step compares the deletion's version with the run's under the lock, because a later active
 //! cluster's events can arrive at any time after the caller has decided.
 
-use cluster_core::MutableState;
+use cluster_core::{Durability, MutableState};
 use namespaces::Namespace;
-use proto_ids::{FailoverVersion, RunKey};
+use proto_ids::{FailoverVersion, RunId, RunKey};
 
 use super::Txn;
 use crate::{
@@ -126,6 +126,19 @@ impl Txn {
         let run = self.peek(&key.run_id).await?;
         let taken = run.and_then(|run| Taken::by(run, shard.0.host.now()));
         shard.store_tombstone(key, version, taken).await
+    }
+
+    /// Stages a deletion in the change log for a run that this cluster does not have.
+    ///
+    /// A standby that lags can receive only the deletion of a short run, which the backup has stored.
+    /// If the standby takes over before the backup has the removal, only this entry can supply it.
+    pub fn log_deletion_of_missing(&mut self, run_id: &RunId) {
+        debug_assert!(self.locked.loaded(run_id).is_none());
+        if self.namespace().backup().is_some() {
+            let staged = self.stage(run_id);
+            staged.delete = true;
+            staged.durability = Durability::Durable;
+        }
     }
 
     /// Whether a removal has erased events of the run, and was interrupted before it removed the run.

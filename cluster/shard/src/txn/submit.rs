@@ -211,6 +211,7 @@ impl Txn {
             let mut write = RunWrite::keep(key, Expected::Any, at);
             write.tasks = staged.tasks;
             write.rescheduled = staged.rescheduled;
+            write.is_deletion_of_missing = staged.delete && loaded.is_none();
             return Some(write);
         };
         if staged.delete {

@@ -277,7 +277,7 @@ impl ChangeLog {
         };
         (self.is_stored && is_in_use).then(|| StoredLog {
             epoch: self.epoch,
-            owners: self.owner.ends(self.last),
+            owners: self.owner.readable_ends(self.last, self.complete_after),
             instances: match self.open_removals {
                 0 => self.instance.ends(self.last),
                 _ => Vec::new(),
@@ -416,7 +416,7 @@ impl ChangeLog {
             if entry.change.source.is_some() && entry.change.source != received {
                 page.runs.push(entry.key.clone());
             }
-            if entry.change.count.runs < 0 {
+            if entry.is_deletion() {
                 page.deleted.push(entry.key.clone());
             }
             if entry.change.count != RunCount::default() {

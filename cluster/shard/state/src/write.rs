@@ -49,6 +49,8 @@ pub struct RunWrite {
     pub progress: Option<RunProgress>,
     /// The namespace's active cluster, if the write only applies changes that this cluster made.
     pub applied_from: Option<ClusterName>,
+    /// Another cluster has deleted the run, which this cluster never had.
+    pub is_deletion_of_missing: bool,
 }
 
 /// The durable progress of a run, as far as long polls need it. The default value means that nothing was
@@ -89,6 +91,12 @@ impl RunWrite {
 
     /// The write's entry in the change log, if it is a change.
     pub(crate) fn change(&self) -> Option<RunChange> {
+        if self.is_deletion_of_missing {
+            return Some(RunChange {
+                source: None,
+                count: RunCount::default(),
+            });
+        }
         (self.is_change() && !self.only_announces_deletion()).then(|| RunChange {
             source: match (&self.row, &self.applied_from) {
                 (RowWrite::Delete, _) => None,
@@ -135,6 +143,7 @@ impl RunWrite {
             at,
             progress: None,
             applied_from: None,
+            is_deletion_of_missing: false,
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cluster_shard::{LogPosition, LogRead, Shard, backup_reader};
+use cluster_shard::{LogPosition, LogRead, Shard, ShardError, Txn, backup_reader};
 use prost::Message;
 use proto_ids::TaskId;
 use proto_messages::meridian::record::v1::AckLevels;
@@ -107,6 +107,49 @@ async fn a_backup_keeps_its_position_through_an_owner_that_stores_nothing() {
     })
     .await;
     assert!(!shard.read_change_log(&read).unwrap().is_lost);
+}
+
+#[tokio::test]
+async fn a_position_outlasts_many_owners_while_its_reader_is_absent() {
+    let (mut world, verified) = verified().await;
+    for _ in 0..12 {
+        world = drain_and_restart(world).await;
+        assert_eq!(verified.since(&world).await.1, Some(1));
+    }
+}
+
+#[tokio::test]
+async fn a_backup_reads_the_deletion_of_a_run_that_the_shard_never_had() {
+    let mut namespace = replicated("b");
+    let backup = ("meridian.backup".to_owned(), "1d file:///b".to_owned());
+    namespace.data.extend([backup]);
+    let world = World::with(quick(), namespace, true);
+    let (shard, run) = (world.shard("w").await, key("w"));
+    let mut read = LogRead {
+        cluster: backup_reader(&NS.into()),
+        namespaces: [NS.into()].into(),
+        limit: 100,
+        capacity: 100,
+        ..LogRead::default()
+    };
+    read.after = shard.read_change_log(&read).unwrap().through;
+    until_stored(&world, &shard, |levels| levels.change_log.is_some()).await;
+
+    let log = async |txn: &mut Txn| {
+        txn.log_deletion_of_missing(&run.run_id);
+        Ok::<_, ShardError>(())
+    };
+    let logged = shard.replicate(&run.namespace_id, &run.workflow_id, log);
+    logged.await.unwrap();
+
+    let world = world.crash().await;
+    let shard = world.shard("w").await;
+    until("the log is readable", || {
+        shard.read_change_log(&read).is_some()
+    })
+    .await;
+    let page = shard.read_change_log(&read).unwrap();
+    assert_eq!((page.deleted, page.counts.len()), (vec![run], 0));
 }
 
 #[tokio::test]

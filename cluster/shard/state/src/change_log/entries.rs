@@ -48,6 +48,15 @@ pub(super) struct Entry {
     pub change: RunChange,
 }
 
+impl Entry {
+    /// A deletion changes no count if the run was missing, or was created in the same commit. An entry
+    /// that has only lost its source to a later one is kept only if it has a count.
+    pub fn is_deletion(&self) -> bool {
+        let RunChange { source, count } = &self.change;
+        count.runs < 0 || (source.is_none() && *count == RunCount::default())
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Entries {
     pub by_position: BTreeMap<u64, Entry>,

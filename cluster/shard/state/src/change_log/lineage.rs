@@ -4,6 +4,9 @@
 
 /// How many ids are passed on. Every verification round carries the instance ids.
 const IDS_MAX: usize = 8;
+/// How many owner ids are passed on while a reader may need them. A backup whose job keeps moving
+/// between restarting hosts reads nothing for a minute or more.
+const NEEDED_IDS_MAX: usize = 64;
 
 /// A position in a shard's change log, under one owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,6 +48,18 @@ impl Lineage {
     pub fn ends(&self, last: u64) -> Vec<LogPosition> {
         let ends = [self.at(last)].into_iter().chain(self.earlier.clone());
         ends.take(IDS_MAX).collect()
+    }
+
+    /// Like [`Self::ends`], and with older ids whose last changes lie at or after `complete_after`.
+    pub fn readable_ends(&self, last: u64, complete_after: u64) -> Vec<LogPosition> {
+        let mut ends = self.ends(last);
+        let older = self
+            .earlier
+            .iter()
+            .take(NEEDED_IDS_MAX - 1)
+            .skip(IDS_MAX - 1);
+        ends.extend(older.filter(|end| complete_after <= end.position));
+        ends
     }
 
     /// Notes that the database has a further change of the previous id.
