@@ -26,7 +26,8 @@ from scenarios.interop.clusters import MERIDIAN, Pairing, accepted
 
 LANES = [1, 2, 4, 8, 16]
 SHARDS = 512
-IN_FLIGHT = 128
+# Enough to keep a lane busy. With many more, the server sheds starts, which invalidates the run.
+IN_FLIGHT_PER_LANE = 6
 # Commits get a fifth of a pool.
 CONNECTIONS_PER_LANE = 5
 DELAY = """
@@ -54,7 +55,7 @@ async def workflows_per_second(lanes: int, arguments: argparse.Namespace, postgr
             await accepted(cluster, "namespace", "register", "--namespace", frontends.NAMESPACE)
             await frontends.warm_up(cluster, cluster)
             postgres.execute(f"{cluster.name}_meridian", DELAY.format(seconds=arguments.delay / 1000))
-            section = await frontends.bench(cluster, "w2", arguments.duration, "--in-flight", str(IN_FLIGHT))
+            section = await frontends.bench(cluster, "w2", arguments.duration, "--in-flight", str(IN_FLIGHT_PER_LANE * lanes))
     return float(section["total_workflows"] / section["total_seconds"])
 
 
