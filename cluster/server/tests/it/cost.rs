@@ -229,6 +229,7 @@ async fn a_new_owner_reads_the_timers_of_an_empty_shard_four_times() {
     let calls = Arc::new(StoreCalls::default());
     let store = observed(MemoryStore::new().store(), calls.clone());
     let _west = start_with_worker_on("west", store).await;
+    // Simulated time. A wait for the expected count would miss any further read.
     sleep(Duration::from_secs(1)).await;
 
     assert_eq!(calls.0.lock().unwrap()["GetTimerTasks"], 4 * SHARDS as u64);
