@@ -274,8 +274,11 @@ impl Work {
         if wanted.shard.is_lost() {
             return;
         }
-        tracing::warn!(shard = %wanted.shard.id(), run = %key, %error,
-            "cannot read a run to build its visibility row; retrying");
+        // Every clean stop hands its shards over with such tasks, which the next owner repeats.
+        if !matches!(error, ShardError::NotOwner { .. }) {
+            tracing::warn!(shard = %wanted.shard.id(), run = %key, %error,
+                "cannot read a run to build its visibility row; retrying");
+        }
         let at = self.host.now().plus(READ_AGAIN);
         for task in wanted.tasks {
             let executable = Executable::stored(wanted.shard.clone(), task);
