@@ -9,7 +9,7 @@ STORES = {"sqlite": "SQLite", "postgres": "PostgreSQL"}
 LONE, PAIR = "w3-lone", "pair"
 WORKLOADS = ["w1", "w2", "w3", "w5", "w3-eager", "w3-local", LONE, PAIR]
 # Restate's steps run inside the service, like local activities.
-RESTATE_STEPS = {"w1": 0, "w2": 1, "w3": 10, "w3-local": 10, LONE: 10}
+RESTATE_STEPS = {"w1": 0, "w2": 1, "w3": 10, "w3-eager": 10, "w3-local": 10, LONE: 10}
 METRICS = {
     "per_second": "Workflows per second",
     "server_cpu_ms": "Server CPU per workflow, ms",
