@@ -177,6 +177,8 @@ pub struct Limits {
     /// Whether buffered events and requests to delete a run are sent to other clusters, and kept
     /// when they arrive. False below format level 5, whose hosts cannot decode the tasks.
     pub replicates_unwritten_requests: bool,
+    /// The failover versions that ended with a takeover without loss.
+    pub fenced_versions: Vec<FailoverVersion>,
     /// How buffered events are stored.
     pub buffer_layout: crate::component::buffer::BufferLayout,
 }
@@ -288,6 +290,7 @@ impl Default for Limits {
             stores_pause_request_ids: true,
             bounds_activity_payloads: true,
             replicates_unwritten_requests: false,
+            fenced_versions: Vec::new(),
             buffer_layout: crate::component::buffer::BufferLayout::RowPerEvent,
         }
     }

@@ -160,7 +160,11 @@ impl MutableState {
     /// Empties the remote buffer, and returns the events that this cluster can write.
     fn drain_remote_buffer(&mut self, limits: &Limits, delta: &mut Delta) -> Vec<HistoryEvent> {
         let mut events = self.clear_remote_buffer(delta).to_vec();
-        events.retain(|event| !reports_other_run(event.event_type()));
+        // A run's change is confirmed before another run learns of it. So after a takeover without
+        // loss every report is true, and it may be all that remains of a deleted child.
+        if !limits.fenced_versions.contains(&self.last_version()) {
+            events.retain(|event| !reports_other_run(event.event_type()));
+        }
         if events.is_empty() {
             return events;
         }

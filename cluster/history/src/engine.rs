@@ -27,11 +27,10 @@ use crate::{
     deliveries::Deliveries,
     error::{self, HistoryError},
     expected_updates::ExpectedUpdates,
-    gateway_attempt::duplicates_since,
     message_waiters::MessageWaiters,
     metrics::Meters,
     query_registry::QueryRegistry,
-    settings,
+    repeats, settings,
 };
 
 /// The dependencies of the service.
@@ -225,8 +224,8 @@ impl Engine {
         decide: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>
         + Send,
     ) -> Result<Updated<T>, Status> {
-        let duplicate =
-            duplicates_since(attempt, self.now()).map(|since| PossibleDuplicate { id, since });
+        let attempts = repeats::of_gateway(attempt, self.now());
+        let duplicate = attempts.map(|attempts| PossibleDuplicate { id, attempts });
         change::update_once(shard, key, duplicate, decide)
             .await
             .map_err(|e| error::status(e.into(), key))

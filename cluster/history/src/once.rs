@@ -1,7 +1,7 @@
 //! Applies a call only once, however often a gateway sends it.
 
 use cluster_core::{DecisionContext, MutableState, Refusal, Reply, Request, Transition};
-use cluster_shard::{DedupId, PossibleDuplicate, Shard, UpdateError};
+use cluster_shard::{DedupId, OtherAttempts, PossibleDuplicate, Shard, UpdateError};
 use prost::Message;
 use proto_ids::{RunId, RunKey};
 use proto_messages::meridian::history::v1::{Empty, GatewayAttempt};
@@ -11,7 +11,7 @@ use crate::{
     change,
     engine::Engine,
     error::{self, HistoryError},
-    gateway_attempt::duplicates_since,
+    repeats,
 };
 
 /// The outcome of one attempt of a call.
@@ -36,11 +36,13 @@ impl Engine {
         let call_id = attempt
             .map(|attempt| attempt.call_id_low)
             .filter(|id| *id != 0);
-        let since = duplicates_since(attempt, self.now());
-        let duplicate = call_id.zip(since).map(|(id, since)| PossibleDuplicate {
-            id: DedupId::Call(id),
-            since,
-        });
+        let attempts = repeats::of_gateway(attempt, self.now());
+        let duplicate = call_id
+            .zip(attempts)
+            .map(|(id, attempts)| PossibleDuplicate {
+                id: DedupId::Call(id),
+                attempts,
+            });
         let decide = move |run: &mut MutableState, ctx: &DecisionContext<'_>| {
             if let Some(first) = call_id.and_then(|id| run.first_response(id)) {
                 // Only another RPC with the same call id can have stored what does not decode.
@@ -75,7 +77,7 @@ impl Engine {
     pub async fn take_once(
         &self,
         key: &RunKey,
-        attempt: Option<GatewayAttempt>,
+        attempts: Option<OtherAttempts>,
         id: DedupId<'_>,
         decide: impl FnOnce(
             &mut MutableState,
@@ -83,8 +85,7 @@ impl Engine {
         ) -> Result<(Transition, ()), Refusal>
         + Send,
     ) -> Result<RunId, Status> {
-        let since = duplicates_since(attempt, self.now());
-        let duplicate = since.map(|since| PossibleDuplicate { id, since });
+        let duplicate = attempts.map(|attempts| PossibleDuplicate { id, attempts });
         let shard = self.shard_of(key).await?;
         match change::update_once(&shard, key, duplicate, decide).await {
             Ok(updated) => Ok(updated.run_id),

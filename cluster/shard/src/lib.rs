@@ -98,5 +98,8 @@ pub use scrub::{Scrub, Scrubbed};
 pub use shard::{Deletion, Shard};
 pub use tombstones::{TOMBSTONES, tombstones};
 pub use transact::Updated;
-pub use txn::{Announcement, CurrentChange, DedupId, OwnedDecisionContext, PossibleDuplicate, Txn};
+pub use txn::{
+    Announcement, CurrentChange, DedupId, OtherAttempts, OwnedDecisionContext, PossibleDuplicate,
+    Sender, Txn,
+};
 pub use write_stats::NamespaceWriteStats;

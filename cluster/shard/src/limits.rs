@@ -205,6 +205,7 @@ impl NamespaceLimits {
             stores_pause_request_ids: level >= FormatLevel::V3,
             bounds_activity_payloads: level >= FormatLevel::V5,
             replicates_unwritten_requests: namespace.is_replicated() && level >= FormatLevel::V5,
+            fenced_versions: namespace.fences.iter().collect(),
             buffer_layout: if level >= FormatLevel::V7 {
                 BufferLayout::RowPerEvent
             } else {

@@ -32,7 +32,7 @@ mod stored_rows;
 mod submit;
 
 pub use context::OwnedDecisionContext;
-pub use recent_runs::{DedupId, PossibleDuplicate};
+pub use recent_runs::{DedupId, OtherAttempts, PossibleDuplicate, Sender};
 pub use removal::Announcement;
 
 use handed_out::HandedOut;

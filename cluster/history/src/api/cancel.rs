@@ -7,7 +7,7 @@ use tonic::Status;
 use cluster_core::{Refusal, component::cancel::RequestCancel};
 use cluster_shard::DedupId;
 
-use crate::{api, engine::Engine};
+use crate::{api, engine::Engine, repeats};
 
 /// Serves the call. A run that is closed, or was asked before, is a success: what was wanted holds.
 pub async fn cancel(
@@ -30,7 +30,9 @@ pub async fn cancel(
     };
     let chain = public.first_execution_run_id;
     let id = DedupId::Cancel(&public.request_id);
-    let decided = engine.take_once(&key, request.gateway_attempt, id, |ms, ctx| {
+    let attempts = repeats::of_gateway(request.gateway_attempt, engine.now())
+        .or(repeats::of_task(request.task_repeat));
+    let decided = engine.take_once(&key, attempts, id, |ms, ctx| {
         let is_other = !chain.is_empty() && ms.start.first_run_id.as_str() != chain;
         if is_other && ms.is_running() {
             return Err(Refusal::FirstRunMismatch);

@@ -35,8 +35,7 @@ use crate::{
     change::{self, IDENTITY, RESETTER},
     engine::Engine,
     error::{self, HistoryError},
-    events,
-    gateway_attempt::duplicates_since,
+    events, repeats,
 };
 
 /// Runs may be written to while their history is read; after so many attempts the caller tries again.
@@ -81,8 +80,8 @@ pub async fn reset(
     )?;
     let shard = engine.shard_of(&key).await?;
     let id = DedupId::Start(&api_request.request_id);
-    let since = duplicates_since(request.gateway_attempt, engine.now());
-    let duplicate = since.map(|since| PossibleDuplicate { id, since });
+    let attempts = repeats::of_gateway(request.gateway_attempt, engine.now());
+    let duplicate = attempts.map(|attempts| PossibleDuplicate { id, attempts });
     for _ in 0..ATTEMPTS {
         let params = reset_params(&api_request, RunId::default());
         let found = match read(&shard, &key, &params).await {

@@ -12,6 +12,7 @@ use cluster_shard::DedupId;
 use crate::{
     api::{self, link},
     engine::Engine,
+    repeats,
 };
 
 /// Serves the call.
@@ -48,9 +49,9 @@ pub async fn signal(
         Ok((transition, ()))
     };
     let id = DedupId::Signal(&request_id);
-    let run_id = &engine
-        .take_once(&key, request.gateway_attempt, id, decide)
-        .await?;
+    let attempts = repeats::of_gateway(request.gateway_attempt, engine.now())
+        .or(repeats::of_task(request.task_repeat));
+    let run_id = &engine.take_once(&key, attempts, id, decide).await?;
     let event_type = EventType::WorkflowExecutionSignaled;
     let link = link::to_request(&key, run_id, &public.namespace, request_id, event_type);
     Ok(SignalWorkflowExecutionResponse { link: Some(link) })

@@ -10,7 +10,7 @@ mod with_update;
 
 use std::time::Duration;
 
-use proto_ids::{RunId, RunKey, Timestamp};
+use proto_ids::{RunId, RunKey};
 use proto_messages::{
     meridian::history::v1 as internal,
     temporal::api::{
@@ -34,15 +34,14 @@ use cluster_core::{
     payload,
 };
 use cluster_rpc::status;
-use cluster_shard::{CurrentChange, CurrentRecord, DedupId, Shard, Txn};
+use cluster_shard::{CurrentChange, CurrentRecord, DedupId, OtherAttempts, Shard, Txn};
 
 use crate::{
     api, change,
     engine::Engine,
     error::{self, HistoryError},
-    gateway_attempt::duplicates_since,
     poll::{Extent, TaskView},
-    settings,
+    repeats, settings,
 };
 use policy::StartAction;
 pub use with_update::update_with_start;
@@ -60,8 +59,8 @@ struct StartParams {
     parent_branch: Vec<VersionItem>,
     /// Runs of one id keep a least interval.
     is_paced: bool,
-    /// Set if another attempt of the call may have taken effect since this time.
-    duplicates_since: Option<Timestamp>,
+    /// Set if another attempt of the call may have taken effect.
+    other_attempts: Option<OtherAttempts>,
 }
 
 /// How a start ended.
@@ -110,6 +109,7 @@ pub async fn start(
     );
     if let Some(mut parent_execution) = request.parent {
         params.start.versioning = parent_execution.versioning.take();
+        params.other_attempts = repeats::of_task(parent_execution.task_repeat);
         params.parent_branch = branch(&parent_execution);
         params.start.time_skipping = parent_execution.time_skipping;
         params.start.parent = Some(parent(parent_execution));
@@ -403,7 +403,7 @@ impl StartParams {
             update: None,
             parent_branch: Vec::new(),
             is_paced,
-            duplicates_since: duplicates_since(attempt, engine.now()),
+            other_attempts: repeats::of_gateway(attempt, engine.now()),
         }
     }
 }

@@ -64,18 +64,12 @@ pub async fn verify_child(
     task: &QueuedTask,
     initiated: EventId,
 ) -> Outcome {
-    let kind = &task.task.kind;
-    let look = |ms: &MutableState| {
-        let child = ms
-            .children
-            .get(&initiated)
-            .filter(|c| c.started_event_id.get() > 0);
-        (ms.is_pending(kind), ms.is_running(), child.cloned())
-    };
+    let look = |ms: &MutableState| (ms.is_running(), ms.children.get(&initiated).cloned());
     let (waits, child) = match shard.unconfirmed().read(&task.run, look).await {
-        Ok((true, ..)) => return Outcome::Park,
-        Ok((false, waits, Some(child))) => (waits, child),
-        Ok((false, _, None)) => return Outcome::Done,
+        Ok((waits, Some(child))) if child.started_event_id != EventId::default() => (waits, child),
+        // Also if the parent has closed: the child may exist, and only this task applies its policy.
+        Ok((_, Some(_))) => return Outcome::Park,
+        Ok((_, None)) => return Outcome::Done,
         Err(error) => return after_read(error),
     };
     let namespace_id = match child.namespace_id.is_empty() {

@@ -231,10 +231,14 @@ async fn terminate(world: &World, id: &str) {
 
 /// What a forced failover leaves: the child came over, the event that initiated it did not.
 async fn orphan_of(world: &World, parent: &str, id: &str) -> String {
+    unrecorded_child(world, parent, id, "of the branch that lost").await
+}
+
+async fn unrecorded_child(world: &World, parent: &str, id: &str, request_id: &str) -> String {
     let orphan = history::StartWorkflowExecutionRequest {
         namespace_id: NS.into(),
         request: Some(api::StartWorkflowExecutionRequest {
-            request_id: "of the branch that lost".into(),
+            request_id: request_id.into(),
             ..start_request(id)
         }),
         parent: Some(history::ParentExecution {
@@ -376,10 +380,11 @@ async fn a_child_whose_start_was_lost_in_a_failover_follows_its_parents_close_po
     let initiated = shard.update(&key, |run, ctx| {
         let mut transition = run.handle(request, ctx)?;
         let tasks = std::mem::take(&mut transition.tasks);
-        Ok((transition, tasks))
+        let child = run.children.values().next().unwrap();
+        Ok((transition, (tasks, child.create_request_id.clone())))
     });
-    let kept = initiated.await.unwrap().value;
-    let child = orphan_of(&world, &parent, "child").await;
+    let (kept, request_id) = initiated.await.unwrap().value;
+    let child = unrecorded_child(&world, &parent, "child", &request_id).await;
 
     world.fail_over("here", 11);
     terminate(&world, "parent").await;

@@ -47,13 +47,31 @@ pub enum DedupId<'a> {
     Call(u64),
 }
 
+/// Who repeats a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sender {
+    /// A gateway, whose client can be told that the outcome is unknown.
+    Gateway,
+    /// The task of another run, which repeats the request until it has an outcome.
+    Task,
+}
+
+/// The other attempts of a request.
+#[derive(Clone, Copy, Debug)]
+pub struct OtherAttempts {
+    /// None is older than this.
+    pub since: Timestamp,
+    /// Who has made them.
+    pub sender: Sender,
+}
+
 /// A request of which another attempt may have taken effect.
 #[derive(Clone, Copy, Debug)]
 pub struct PossibleDuplicate<'a> {
     /// The id that all attempts share.
     pub id: DedupId<'a>,
-    /// No attempt is older than this.
-    pub since: Timestamp,
+    /// The attempts that may have taken effect.
+    pub attempts: OtherAttempts,
 }
 
 impl DedupId<'_> {
@@ -94,7 +112,7 @@ impl DedupId<'_> {
 impl PossibleDuplicate<'_> {
     /// The earliest time, by this cluster's clock, at which a run can have taken the request.
     fn earliest(self) -> Timestamp {
-        self.since.minus(CLOCK_SKEW_MAX)
+        self.attempts.since.minus(CLOCK_SKEW_MAX)
     }
 }
 
@@ -118,7 +136,8 @@ impl Txn {
     ///
     /// # Errors
     ///
-    /// Fails if too many runs have closed since the first attempt. The request's outcome is then unknown.
+    /// Fails if too many runs have closed since a gateway's first attempt. The request's outcome is
+    /// then unknown. A task's request counts as new instead, because the task could never end otherwise.
     pub async fn earlier_taker(
         &mut self,
         key: &RunKey,
@@ -137,6 +156,9 @@ impl Txn {
                 continue;
             }
             if visited.len() == RUNS_MAX {
+                if request.attempts.sender == Sender::Task {
+                    return Ok(None);
+                }
                 return Err(ShardError::Unavailable(format!(
                     "cannot deduplicate the request: the workflow has had {RUNS_MAX} runs since \
                      the gateway received it; check the gateway's clock"
@@ -179,7 +201,8 @@ impl Txn {
         };
         // An SDK sends a waiting update again in a new call, which gets another request id. That
         // call began before the run closed, unlike one that uses the update id in the next run.
-        let is_sent_again = taken.input == update.input && !closed_before(run, request.since);
+        let is_sent_again =
+            taken.input == update.input && !closed_before(run, request.attempts.since);
         Ok(taken.request_id == update.request_id || is_sent_again)
     }
 

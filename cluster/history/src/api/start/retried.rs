@@ -1,6 +1,6 @@
 //! Recognises a retried start whose request id is not the one that created the current run.
 
-use cluster_shard::{CurrentRecord, DedupId, PossibleDuplicate, Txn};
+use cluster_shard::{CurrentRecord, DedupId, PossibleDuplicate, Sender, Txn};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 
 use super::{StartParams, Started};
@@ -43,18 +43,23 @@ pub(super) async fn find(
     Ok(is_retried.then(|| Started::existing(current, true)))
 }
 
-/// Returns the response if another attempt of a gateway reached a run before the current one, or
+/// Returns the response if another attempt reached a run before the current one, or
 /// a run that has been deleted.
 pub(super) async fn in_earlier_run(
     txn: &mut Txn,
     params: &StartParams,
     id: DedupId<'_>,
 ) -> Result<Option<Started>, HistoryError> {
-    let Some(since) = params.duplicates_since else {
+    let Some(attempts) = params.other_attempts else {
         return Ok(None);
     };
-    let (key, request) = (&params.key, PossibleDuplicate { id, since });
+    let (key, request) = (&params.key, PossibleDuplicate { id, attempts });
     let Some(run_id) = Box::pin(txn.earlier_taker(key, request)).await? else {
+        // A parent would wait for ever for a deleted child. The deletion has reported the child's
+        // end, so only a failover that lost the report gets here, and that may repeat work.
+        if attempts.sender == Sender::Task {
+            return Ok(None);
+        }
         let deleted = Box::pin(txn.shard().deleted_taker(key, request)).await?;
         return Ok(deleted.map(|run_id| Started {
             first_run_id: run_id.clone(),

@@ -31,8 +31,8 @@ use crate::{
     change,
     engine::Engine,
     error::{self, HistoryError},
-    gateway_attempt::identify_update,
     message_waiters::MessageWaiter,
+    repeats::identify_update,
 };
 
 /// How often the update is brought to a run before the caller has to come again.

@@ -19,8 +19,7 @@ use cluster_shard::{DedupId, Shard};
 
 use super::wait::{Reached, Waited, wait};
 use crate::{
-    api, engine::Engine, gateway_attempt::identify_update, message_waiters::MessageWaiter,
-    poll::execution,
+    api, engine::Engine, message_waiters::MessageWaiter, poll::execution, repeats::identify_update,
 };
 
 /// How often an update is brought to its run before the caller has to come again.

@@ -16,7 +16,7 @@ use cluster_core::{MutableState, component::external_cancel::ExternalCanceled};
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 
-use super::{initiated, namespace_name};
+use super::{initiated, namespace_name, repeat};
 use crate::{
     change::IDENTITY,
     poll,
@@ -28,6 +28,9 @@ use crate::{
 
 /// Executes the task.
 pub async fn cancel(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: EventId) -> Outcome {
+    if let Err(outcome) = repeat::write_remote_buffer(deps, shard, task).await {
+        return outcome;
+    }
     let look = |ms: &MutableState| {
         let pending = ms
             .external_cancels
@@ -44,6 +47,7 @@ pub async fn cancel(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: E
         Ok(event) => event,
         Err(outcome) => return outcome,
     };
+    let task_repeat = repeat::mark(deps, task, &event);
     let Some(Attributes::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(
         attributes,
     )) = event.attributes
@@ -84,6 +88,7 @@ pub async fn cancel(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: E
         external_execution: Some(poll::execution(&task.run)),
         external_initiated_event_id: id.get(),
         child_workflow_only: attributes.child_workflow_only,
+        task_repeat,
         ..Default::default()
     };
     match deps.history.request_cancel_workflow_execution(call).await {

@@ -15,7 +15,7 @@ use cluster_core::{MutableState, component::external_signal::ExternalSignaled};
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 
-use super::{initiated, namespace_name};
+use super::{initiated, namespace_name, repeat};
 use crate::{
     change::IDENTITY,
     poll,
@@ -27,6 +27,9 @@ use crate::{
 
 /// Executes the task.
 pub async fn signal(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: EventId) -> Outcome {
+    if let Err(outcome) = repeat::write_remote_buffer(deps, shard, task).await {
+        return outcome;
+    }
     let look = |ms: &MutableState| {
         let pending = ms
             .external_signals
@@ -43,6 +46,7 @@ pub async fn signal(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: E
         Ok(event) => event,
         Err(outcome) => return outcome,
     };
+    let task_repeat = repeat::mark(deps, task, &event);
     let Some(Attributes::SignalExternalWorkflowExecutionInitiatedEventAttributes(attributes)) =
         event.attributes
     else {
@@ -84,6 +88,7 @@ pub async fn signal(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: E
         }),
         external_execution: Some(poll::execution(&task.run)),
         child_workflow_only: attributes.child_workflow_only,
+        task_repeat,
         ..Default::default()
     };
     match deps.history.signal_workflow_execution(call).await {

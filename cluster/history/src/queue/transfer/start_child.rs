@@ -34,7 +34,7 @@ use cluster_core::{
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard, UpdateError};
 
-use super::{close, initiated, namespace_name};
+use super::{close, initiated, namespace_name, repeat};
 use crate::{
     change, poll,
     queue::{
@@ -68,6 +68,9 @@ struct Child {
 
 /// Executes the task.
 pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: EventId) -> Outcome {
+    if let Err(outcome) = repeat::write_remote_buffer(deps, shard, task).await {
+        return outcome;
+    }
     let wanted = match shard.read(&task.run, |ms| look(ms, id)).await {
         Ok(Some(wanted)) => wanted,
         Ok(None) => return Outcome::Done,
@@ -88,7 +91,7 @@ pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Ev
         Ok(event) => event,
         Err(outcome) => return outcome,
     };
-    let (namespace_id, mut call) = match call(deps, &wanted, event).await {
+    let (namespace_id, mut call) = match call(deps, task, &wanted, event).await {
         Ok(Some(call)) => call,
         Ok(None) => return refused(shard, task, id, Cause::NamespaceNotFound).await,
         Err(outcome) => return outcome,
@@ -154,10 +157,11 @@ fn look(ms: &MutableState, id: EventId) -> Option<Wanted> {
 /// The call that starts the child; `None` when its namespace does not exist.
 async fn call(
     deps: &ExecutorDeps,
+    task: &QueuedTask,
     wanted: &Wanted,
     event: HistoryEvent,
 ) -> Result<Option<(String, StartWorkflowExecutionRequest)>, Outcome> {
-    let version = event.version;
+    let (version, task_repeat) = (event.version, repeat::mark(deps, task, &event));
     let user_metadata = event.user_metadata;
     let Some(Attributes::StartChildWorkflowExecutionInitiatedEventAttributes(attributes)) =
         event.attributes
@@ -190,6 +194,7 @@ async fn call(
         version_history_items: items,
         time_skipping: attributes.time_skipping_state_propagation,
         versioning: None,
+        task_repeat,
     };
     let mut request = request(*attributes, namespace);
     request.request_id = wanted.child.create_request_id.clone();
@@ -292,15 +297,29 @@ async fn record(
     match change::apply_request(&shard.unconfirmed(), &task.run, core_request.into()).await {
         Ok(_) => release(deps, task, &wanted.child, &run_id).await,
         Err(UpdateError::Refused(Refusal::Closed(_)) | UpdateError::NotFound) => {
+            // The child must not follow a close that a takeover would discard.
+            if let Err(error) = shard.confirm_glance(&task.run).await {
+                return after_read(error.into());
+            }
             let mut child = wanted.child;
             child.run_id = RunId::new(&run_id);
             child.namespace_id = namespace_id;
-            if child.parent_close_policy == ParentClosePolicy::Abandon {
-                return release(deps, task, &child, &run_id).await;
-            }
-            close::apply_policy(deps, &wanted.parent, &child).await
+            follow_closed_parent(deps, task, &child).await
         }
         Err(error) => after_update(error),
+    }
+}
+
+/// Applies the parent close policy to a child that may still wait for its first workflow task.
+async fn follow_closed_parent(
+    deps: &ExecutorDeps,
+    task: &QueuedTask,
+    child: &ChildExecutionInfo,
+) -> Outcome {
+    if child.parent_close_policy == ParentClosePolicy::Abandon {
+        release(deps, task, child, child.run_id.as_str()).await
+    } else {
+        close::apply_policy(deps, &task.run, child).await
     }
 }
 

@@ -11,15 +11,24 @@ use proto_messages::temporal::api::{
     taskqueue::v1::TaskQueue,
     workflowservice::v1 as api,
 };
+use schema_store::{Store, memory::MemoryStore};
 
 use crate::cluster::{
-    Cluster, register, settings, start_request, start_with_worker, until, within,
+    Cluster, register, settings, start_configured_on, start_request, until, within,
 };
 
 pub type WorkflowTask = api::PollWorkflowTaskQueueResponse;
 
 /// West and east, which know each other.
 pub async fn connected() -> (Cluster, Cluster) {
+    connected_on(new_stores()).await
+}
+
+pub fn new_stores() -> [Store; 2] {
+    [(); 2].map(|()| MemoryStore::new().store())
+}
+
+async fn connected_on([west, east]: [Store; 2]) -> (Cluster, Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let values = [
         ("history.workflowIdReuseMinimalInterval", "0s"),
@@ -32,8 +41,8 @@ pub async fn connected() -> (Cluster, Cluster) {
         config.redirection = RedirectionPolicy::Noop;
         config.dynamic = dynamic.clone();
     };
-    let west = start_with_worker("west", change).await;
-    let east = start_with_worker("east", change).await;
+    let west = start_configured_on("west", west, change).await;
+    let east = start_configured_on("east", east, change).await;
     west.connect(&east).await;
     east.connect(&west).await;
     (west, east)
@@ -41,7 +50,11 @@ pub async fn connected() -> (Cluster, Cluster) {
 
 /// The same, with `orders` active in west.
 pub async fn replicating() -> (Cluster, Cluster) {
-    let (west, east) = connected().await;
+    replicating_on(new_stores()).await
+}
+
+pub async fn replicating_on(stores: [Store; 2]) -> (Cluster, Cluster) {
+    let (west, east) = connected_on(stores).await;
     register(&west, "orders", &["west", "east"]).await;
     east.hears_of(&west).await;
     (west, east)

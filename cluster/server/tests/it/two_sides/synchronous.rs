@@ -2,6 +2,7 @@
 
 mod fence;
 mod lost_workers;
+mod other_runs;
 mod running;
 mod unconfirmed;
 mod workflow_tasks;
@@ -87,10 +88,14 @@ impl Cluster {
 
 async fn synchronous() -> (Cluster, Cluster) {
     let (west, east) = replicating().await;
+    make_synchronous(&west, &east).await;
+    (west, east)
+}
+
+async fn make_synchronous(west: &Cluster, east: &Cluster) {
     west.set_data(DURABILITY_KEY, "sync").await.unwrap();
     west.reaches_guarantee().await;
     east.reaches_guarantee().await;
-    (west, east)
 }
 
 fn assert_unconfirmed(result: Result<(), Status>, cluster: &str) {

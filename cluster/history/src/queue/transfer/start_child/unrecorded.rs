@@ -1,61 +1,67 @@
 //! The child of a parent that has closed without recording the child's start.
 //!
-//! Such a child is normally never created. After a failover it may be running, because the old
-//! active cluster recorded its start in an event that this cluster has not received.
+//! Such a child is normally never created. It exists if the task was interrupted after its first
+//! step, or if a failover has lost the parent's record.
 
 use proto_ids::RunId;
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
-use tonic::Code;
+use tonic::{Code, Status};
 
+use cluster_core::component::child::ChildExecutionInfo;
 use cluster_shard::{Outcome, QueuedTask};
 
-use super::{Wanted, close};
-use crate::{
-    poll,
-    queue::{
-        ExecutorDeps,
-        outcome::after_call,
-        standby::{describe, first_run_of, is_open},
-    },
+use super::{Wanted, follow_closed_parent};
+use crate::queue::{
+    ExecutorDeps,
+    outcome::after_call,
+    standby::{describe, first_run_of, is_open},
 };
 
-/// Applies the parent close policy to the child, if an earlier active cluster has started it.
+/// Applies the parent close policy to the child, if an earlier attempt has started it.
 pub(super) async fn apply_policy(
     deps: &ExecutorDeps,
     task: &QueuedTask,
     wanted: Wanted,
 ) -> Outcome {
-    let Wanted {
-        parent,
-        mut child,
-        is_replaced,
-        ..
-    } = wanted;
-    let namespace = deps.registry.by_id(&parent.namespace_id);
-    // A copy has the original's run ids, and would take the original's child for its own.
-    let has_failed_over =
-        namespace.is_some_and(|it| task.task.version < it.failover_version && it.copy.is_none());
+    let namespace_id = &wanted.parent.namespace_id;
+    // A copy has the original's ids, and would take the original's child for its own.
+    let is_copy = (deps.registry.by_id(namespace_id)).is_some_and(|it| it.copy.is_some());
     // The run that a reset made takes the children over.
-    if !has_failed_over || is_replaced {
+    if is_copy || wanted.is_replaced {
         return Outcome::Done;
     }
+    let mut child = wanted.child;
     if child.namespace_id.is_empty() {
-        child.namespace_id = parent.namespace_id.to_string();
+        child.namespace_id = namespace_id.to_string();
     }
-    let current = WorkflowExecution {
+    match first_run_if_open(deps, &child).await {
+        Ok(Some(run_id)) => {
+            child.run_id = run_id;
+            follow_closed_parent(deps, task, &child).await
+        }
+        Ok(None) => Outcome::Done,
+        Err(error) if error.code() == Code::NotFound => Outcome::Done,
+        Err(error) => after_call(&error, &task.run),
+    }
+}
+
+/// Returns the child's first run, if its workflow id has an open run that belongs to this child.
+async fn first_run_if_open(
+    deps: &ExecutorDeps,
+    child: &ChildExecutionInfo,
+) -> Result<Option<RunId>, Status> {
+    let run = |run_id: &str| WorkflowExecution {
         workflow_id: child.workflow_id.clone(),
-        run_id: String::new(),
+        run_id: run_id.to_owned(),
     };
-    let found = match describe(&deps.history, &child.namespace_id, current).await {
-        Ok(found) => found,
-        Err(error) if error.code() == Code::NotFound => return Outcome::Done,
-        Err(error) => return after_call(&error, &parent),
-    };
-    let info = found.workflow_execution_info.as_ref();
-    let its_parent = info.and_then(|info| info.parent_execution.as_ref());
-    if !is_open(&found) || its_parent != Some(&poll::execution(&parent)) {
-        return Outcome::Done;
+    let current = describe(&deps.history, &child.namespace_id, run("")).await?;
+    if !is_open(&current) {
+        return Ok(None);
     }
-    child.run_id = RunId::new(first_run_of(&found));
-    close::apply_policy(deps, &parent, &child).await
+    // The parent may have started another child with the same workflow id, and another policy.
+    let first_run_id = first_run_of(&current);
+    let first = describe(&deps.history, &child.namespace_id, run(first_run_id)).await?;
+    let requests = first.workflow_extended_info.unwrap_or_default();
+    let is_this_child = (requests.request_id_infos).contains_key(&child.create_request_id);
+    Ok(is_this_child.then(|| RunId::new(first_run_id)))
 }
