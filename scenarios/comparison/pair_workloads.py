@@ -19,8 +19,8 @@ from scenarios.interop.clusters import NAMES, accepted
 Figures = dict[str, float]
 
 IN_FLIGHT = 64
-# As many activities as a Go worker runs by default.
-SLOW_IN_FLIGHT = 1_000
+# With many more, a small machine cannot answer every start within the SDK's deadline, and a failed call invalidates the run.
+SLOW_IN_FLIGHT = 200
 IDLE_SECONDS = 10
 COUNTED_RATE = 100
 # By then, the timeouts have fired and the queues are trimmed.

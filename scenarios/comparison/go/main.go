@@ -25,7 +25,10 @@ import (
 	"go.temporal.io/sdk/workflow"
 )
 
-const taskQueue = "go-sdk-load"
+const (
+	taskQueue    = "go-sdk-load"
+	activityTime = time.Second
+)
 
 // Measure returns the length of its input, which an activity computes.
 func Measure(ctx workflow.Context, input string) (int, error) {
@@ -37,7 +40,7 @@ func Measure(ctx workflow.Context, input string) (int, error) {
 
 // Length is the activity of Measure.
 func Length(_ context.Context, input string) (int, error) {
-	time.Sleep(time.Second)
+	time.Sleep(activityTime)
 	return len(input), nil
 }
 
@@ -87,8 +90,10 @@ func main() {
 	var finished atomic.Int64
 	var starters sync.WaitGroup
 	start := time.Now()
-	for range inFlight {
+	for nth := range inFlight {
 		starters.Go(func() {
+			// Otherwise all activities would begin and end together.
+			time.Sleep(activityTime * time.Duration(nth) / time.Duration(inFlight))
 			for time.Since(start) < duration {
 				runWorkflow(temporal)
 				finished.Add(1)
