@@ -1,4 +1,7 @@
 //! A run starts a child or signals another run once, whichever of their writes a takeover finds.
+//!
+//! The sleeps are in simulated time. They give a wrong effect the time to happen, so there is no
+//! condition to wait for.
 
 use std::{sync::Arc, time::Duration};
 
@@ -178,6 +181,7 @@ async fn a_child_follows_only_a_confirmed_close_of_its_parent() {
     };
     let mut client = west.workflows();
     let (terminated, ()) = tokio::join!(client.terminate_workflow_execution(request), async {
+        // West stores the termination before east confirms the child's start.
         sleep(Duration::from_millis(100)).await;
         *pair.east_faults.locked_prefix.lock() = Some("order");
     });
@@ -207,6 +211,7 @@ async fn a_takeover_applies_the_policy_of_a_parent_that_closed_during_its_childs
     terminate(west, "order").await;
     *pair.east_faults.locked_prefix.lock() = None;
     pair.until_other_is_stored(east).await;
+    // East checks the task of the closed parent, and must keep it.
     sleep(Duration::from_secs(2)).await;
 
     pair.take_over_while_stalled().await;
