@@ -12,6 +12,7 @@ mod callback;
 mod displaced;
 mod nexus;
 mod orphan;
+mod other_runs;
 mod outbound;
 mod outcome;
 mod scheduled_starts;

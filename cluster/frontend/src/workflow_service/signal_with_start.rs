@@ -82,6 +82,7 @@ impl Serve for SignalWithStartWorkflowExecutionRequest {
         let request = history::SignalWithStartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
             gateway_attempt: call.gateway_attempt(),
+            task_repeat: None,
             request: Some(self),
         };
         host.history

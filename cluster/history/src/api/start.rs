@@ -107,9 +107,9 @@ pub async fn start(
         WorkflowIdConflictPolicy::Fail,
         request.gateway_attempt,
     );
+    params.add_repeat(request.task_repeat);
     if let Some(mut parent_execution) = request.parent {
         params.start.versioning = parent_execution.versioning.take();
-        params.other_attempts = repeats::of_task(parent_execution.task_repeat);
         params.parent_branch = branch(&parent_execution);
         params.start.time_skipping = parent_execution.time_skipping;
         params.start.parent = Some(parent(parent_execution));
@@ -158,6 +158,7 @@ pub async fn signal_with_start(
         use_existing,
         request.gateway_attempt,
     );
+    params.add_repeat(request.task_repeat);
     params.signal = Some(signal);
     let shard = engine.shard_of(&params.key).await?;
     let key = params.key.clone();
@@ -405,6 +406,10 @@ impl StartParams {
             is_paced,
             other_attempts: repeats::of_gateway(attempt, engine.now()),
         }
+    }
+
+    fn add_repeat(&mut self, repeat: Option<internal::TaskRepeat>) {
+        self.other_attempts = self.other_attempts.or(repeats::of_task(repeat));
     }
 }
 

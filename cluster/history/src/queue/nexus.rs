@@ -19,6 +19,7 @@ use cluster_shard::{Outcome, QueuedTask, Shard};
 use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::{
     meridian::{
+        history::v1::TaskRepeat,
         matching::v1 as matching,
         nexus::v1::{DispatchNexusTaskRequest, NexusAnswer},
     },
@@ -38,7 +39,7 @@ use proto_messages::{
 };
 
 use super::{
-    ExecutorDeps,
+    ExecutorDeps, other_runs,
     outbound::timed,
     outcome::{LATER, after_call, after_read, apply_to_run},
     transfer::namespace_name,
@@ -57,6 +58,8 @@ struct Calling<'a> {
     call: NexusCall,
     /// How far the clock of the run, and with it the operation's deadlines, are ahead of the wall clock.
     skipped: Duration,
+    /// Set if the call may have been made before.
+    repeat: Option<TaskRepeat>,
 }
 
 /// Executes the task.
@@ -96,9 +99,9 @@ async fn attempt(
         .await?
         .ok_or(Outcome::Done)?;
     let scheduled = events::one(shard, run, &branch, operation.scheduled_batch_id, id).await;
-    let Some(Attributes::NexusOperationScheduledEventAttributes(scheduled)) = scheduled
-        .map_err(|status| after_call(&status, run))?
-        .attributes
+    let scheduled = scheduled.map_err(|status| after_call(&status, run))?;
+    let repeat = other_runs::repeat_of_event(deps, task, &scheduled);
+    let Some(Attributes::NexusOperationScheduledEventAttributes(scheduled)) = scheduled.attributes
     else {
         return Err(Outcome::PermanentFailure(format!(
             "event {id} does not schedule a Nexus operation"
@@ -115,6 +118,7 @@ async fn attempt(
         operation,
         call,
         skipped,
+        repeat,
     };
     let answered = calling.make(scheduled).await?;
     let (answer, links) = read(
@@ -151,8 +155,7 @@ impl Calling<'_> {
             return Err(Outcome::Retry(LATER));
         }
         if operation.endpoint == SYSTEM_ENDPOINT {
-            let id = operation.scheduled_event_id;
-            let called = Box::pin(system::call(self.deps, self.run, id, scheduled, within)).await;
+            let called = Box::pin(system::call(self, scheduled, within)).await;
             return Ok(called.unwrap_or_else(|status| refusal::answer(refusal::of_status(&status))));
         }
         let here = outbound.clusters.current_name();

@@ -5,7 +5,6 @@ mod batch;
 mod cancel_external;
 mod close;
 pub mod delete;
-mod repeat;
 mod schedule;
 mod signal_external;
 mod start_child;

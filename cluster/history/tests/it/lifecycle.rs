@@ -202,6 +202,7 @@ async fn signal_with_start_starts_once() {
             namespace_id: NS.into(),
             request: Some(request),
             gateway_attempt: None,
+            task_repeat: None,
         };
         let answer = world
             .history

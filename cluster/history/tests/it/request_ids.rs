@@ -43,6 +43,7 @@ async fn a_retried_signal_with_start_finds_the_closed_run() {
             namespace_id: NS.into(),
             request: Some(request),
             gateway_attempt: None,
+            task_repeat: None,
         };
         let response = world
             .history

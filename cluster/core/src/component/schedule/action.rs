@@ -29,6 +29,8 @@ pub struct ScheduleActions {
     pub schedule_id: String,
     /// Workflows to be started, without the namespace and the identity.
     pub starts: Vec<StartWorkflowExecutionRequest>,
+    /// The earliest time at which one of those starts was due.
+    pub first_due: Option<Timestamp>,
     /// What is to be done with those that run.
     pub check: RunningCheck,
     /// Those that run, by their first runs.
@@ -53,6 +55,7 @@ impl MutableState {
         Some(ScheduleActions {
             first_run_id: self.start.first_run_id.clone(),
             schedule_id: id.to_owned(),
+            first_due: (starts.clone().map(|start| start.at).min()).map(Timestamp::from_nanos),
             starts: starts
                 .map(|start| request(schedule, start, workflow.clone(), id))
                 .collect(),

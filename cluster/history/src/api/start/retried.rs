@@ -1,6 +1,6 @@
 //! Recognises a retried start whose request id is not the one that created the current run.
 
-use cluster_shard::{CurrentRecord, DedupId, PossibleDuplicate, Sender, Txn};
+use cluster_shard::{CurrentRecord, DedupId, PossibleDuplicate, Txn};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 
 use super::{StartParams, Started};
@@ -57,7 +57,7 @@ pub(super) async fn in_earlier_run(
     let Some(run_id) = Box::pin(txn.earlier_taker(key, request)).await? else {
         // A parent would wait for ever for a deleted child. The deletion has reported the child's
         // end, so only a failover that lost the report gets here, and that may repeat work.
-        if attempts.sender == Sender::Task {
+        if params.start.parent.is_some() {
             return Ok(None);
         }
         let deleted = Box::pin(txn.shard().deleted_taker(key, request)).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster_core::component::nexus::system;
 use cluster_nexus::link;
 use cluster_rpc::status;
-use proto_ids::{EventId, RunKey};
+use proto_ids::RunKey;
 use proto_messages::{
     meridian::{history::v1 as history, nexus::v1::NexusAnswer},
     schedule,
@@ -18,16 +18,17 @@ use proto_messages::{
 };
 use tonic::Status;
 
-use crate::queue::{ExecutorDeps, outbound::timed};
+use super::Calling;
+use crate::queue::outbound::timed;
 
-/// Sends the signal-with-start that the caller scheduled in event `id`.
+/// Sends the signal-with-start that the caller has scheduled.
 pub(super) async fn call(
-    deps: &ExecutorDeps,
-    caller: &RunKey,
-    id: EventId,
+    calling: &Calling<'_>,
     scheduled: NexusOperationScheduledEventAttributes,
     within: Duration,
 ) -> Result<NexusAnswer, Status> {
+    let (deps, caller) = (calling.deps, calling.run);
+    let id = calling.operation.scheduled_event_id;
     let namespace = deps.registry.by_id(&caller.namespace_id);
     let namespace = namespace.ok_or_else(|| status::unavailable("the namespace is not loaded"))?;
     let name = namespace.name.as_str();
@@ -55,6 +56,7 @@ pub(super) async fn call(
         namespace_id: namespace.id.to_string(),
         request: Some(request),
         gateway_attempt: None,
+        task_repeat: calling.repeat,
     };
     let result = deps
         .history

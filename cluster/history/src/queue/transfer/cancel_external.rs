@@ -16,19 +16,19 @@ use cluster_core::{MutableState, component::external_cancel::ExternalCanceled};
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 
-use super::{initiated, namespace_name, repeat};
+use super::{initiated, namespace_name};
 use crate::{
     change::IDENTITY,
     poll,
     queue::{
-        ExecutorDeps,
+        ExecutorDeps, other_runs,
         outcome::{after_call, after_read, apply_to_run},
     },
 };
 
 /// Executes the task.
 pub async fn cancel(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: EventId) -> Outcome {
-    if let Err(outcome) = repeat::write_remote_buffer(deps, shard, task).await {
+    if let Err(outcome) = other_runs::write_remote_buffer(deps, shard, task).await {
         return outcome;
     }
     let look = |ms: &MutableState| {
@@ -47,7 +47,7 @@ pub async fn cancel(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: E
         Ok(event) => event,
         Err(outcome) => return outcome,
     };
-    let task_repeat = repeat::mark(deps, task, &event);
+    let task_repeat = other_runs::repeat_of_event(deps, task, &event);
     let Some(Attributes::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(
         attributes,
     )) = event.attributes

@@ -24,7 +24,7 @@ use cluster_shard::{Outcome, QueuedTask, Shard};
 
 use super::namespace_name;
 use crate::queue::{
-    ExecutorDeps,
+    ExecutorDeps, other_runs,
     outcome::{LATER, after_call, after_read, apply_to_run},
 };
 
@@ -56,6 +56,7 @@ pub async fn act(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Even
             run,
             namespace: &namespace,
             actions: &actions,
+            repeat: (actions.first_due).and_then(|due| other_runs::repeat(deps, task, due)),
         };
         let mut failed = None;
         let mut reported = ScheduleReported::default();
@@ -93,6 +94,8 @@ struct Acting<'a> {
     run: &'a RunKey,
     namespace: &'a str,
     actions: &'a ScheduleActions,
+    /// Set if the starts may have been sent before.
+    repeat: Option<internal::TaskRepeat>,
 }
 
 impl Acting<'_> {
@@ -114,6 +117,7 @@ impl Acting<'_> {
                 identity: self.identity(),
                 ..request.clone()
             }),
+            task_repeat: self.repeat,
             ..Default::default()
         };
         let run_id = match self.deps.history.start_workflow_execution(call).await {

@@ -34,11 +34,11 @@ use cluster_core::{
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard, UpdateError};
 
-use super::{close, initiated, namespace_name, repeat};
+use super::{close, initiated, namespace_name};
 use crate::{
     change, poll,
     queue::{
-        ExecutorDeps,
+        ExecutorDeps, other_runs,
         outcome::{LATER, after_call, after_read, after_update, apply_to_run},
     },
 };
@@ -68,7 +68,7 @@ struct Child {
 
 /// Executes the task.
 pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: EventId) -> Outcome {
-    if let Err(outcome) = repeat::write_remote_buffer(deps, shard, task).await {
+    if let Err(outcome) = other_runs::write_remote_buffer(deps, shard, task).await {
         return outcome;
     }
     let wanted = match shard.read(&task.run, |ms| look(ms, id)).await {
@@ -161,7 +161,10 @@ async fn call(
     wanted: &Wanted,
     event: HistoryEvent,
 ) -> Result<Option<(String, StartWorkflowExecutionRequest)>, Outcome> {
-    let (version, task_repeat) = (event.version, repeat::mark(deps, task, &event));
+    let (version, task_repeat) = (
+        event.version,
+        other_runs::repeat_of_event(deps, task, &event),
+    );
     let user_metadata = event.user_metadata;
     let Some(Attributes::StartChildWorkflowExecutionInitiatedEventAttributes(attributes)) =
         event.attributes
@@ -194,7 +197,6 @@ async fn call(
         version_history_items: items,
         time_skipping: attributes.time_skipping_state_propagation,
         versioning: None,
-        task_repeat,
     };
     let mut request = request(*attributes, namespace);
     request.request_id = wanted.child.create_request_id.clone();
@@ -217,6 +219,7 @@ async fn call(
         parent: Some(parent),
         first_workflow_task_backoff: None,
         gateway_attempt: None,
+        task_repeat,
     };
     Ok(Some((namespace_id, call)))
 }

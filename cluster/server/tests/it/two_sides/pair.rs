@@ -34,6 +34,7 @@ async fn connected_on([west, east]: [Store; 2]) -> (Cluster, Cluster) {
         ("history.workflowIdReuseMinimalInterval", "0s"),
         ("frontend.WorkflowPauseEnabled", "true"),
         ("history.enableStandaloneActivityOperatorCommands", "true"),
+        ("history.enableSignalWithStartFromWorkflow", "true"),
         crate::time_skipping::SWITCH,
     ];
     let dynamic = settings(folder.path(), &values);

@@ -3,7 +3,7 @@
 use proto_messages::{
     meridian::history::v1::{
         DeleteWorkflowExecutionRequest, OperateActivitiesRequest, RebuildTasksRequest,
-        RequestCancelWorkflowExecutionRequest, SignalWorkflowExecutionRequest,
+        RequestCancelWorkflowExecutionRequest, SignalWorkflowExecutionRequest, TaskRepeat,
         TerminateWorkflowExecutionRequest, UpdateWorkflowExecutionOptionsRequest,
         operate_activities_request::Operation as OnActivities,
     },
@@ -27,11 +27,18 @@ use tonic::Status;
 use cluster_rpc::status;
 
 use super::{Ended, Job};
+use crate::queue::other_runs;
 
 impl Job<'_> {
     /// The id of requests of this job to a run. A run knows by it what it was told before.
     pub(super) fn request_id(&self, execution: &WorkflowExecution) -> String {
         format!("{}-{}", self.step.first_run_id, execution.run_id)
+    }
+
+    /// Without a run id, a repeated request can reach another run than the first one did.
+    fn repeat(&self, execution: &WorkflowExecution) -> Option<TaskRepeat> {
+        other_runs::repeat(self.deps, self.task, self.step.start_time)
+            .filter(|_| execution.run_id.is_empty())
     }
 
     pub(super) async fn operate(&self, execution: &WorkflowExecution) -> Result<Ended, Status> {
@@ -76,6 +83,7 @@ impl Job<'_> {
                 let call = RequestCancelWorkflowExecutionRequest {
                     namespace_id,
                     request: Some(request),
+                    task_repeat: self.repeat(execution),
                     ..Default::default()
                 };
                 history.request_cancel_workflow_execution(call).await?;
@@ -94,6 +102,7 @@ impl Job<'_> {
                 let call = SignalWorkflowExecutionRequest {
                     namespace_id,
                     request: Some(request),
+                    task_repeat: self.repeat(execution),
                     ..Default::default()
                 };
                 history.signal_workflow_execution(call).await?;

@@ -1,17 +1,20 @@
-//! A run starts a child or signals another run once, whichever of their writes a takeover finds.
+//! A run starts, signals or cancels another run once, whichever of their writes a takeover finds.
 //!
 //! The sleeps are in simulated time. They give a wrong effect the time to happen, so there is no
 //! condition to wait for.
+
+mod system_runs;
 
 use std::{sync::Arc, time::Duration};
 
 use proto_ids::{NamespaceId, ShardId};
 use proto_messages::temporal::api::{
     command::v1::{
-        Command, SignalExternalWorkflowExecutionCommandAttributes,
+        Command, RequestCancelExternalWorkflowExecutionCommandAttributes,
+        ScheduleNexusOperationCommandAttributes, SignalExternalWorkflowExecutionCommandAttributes,
         StartChildWorkflowExecutionCommandAttributes, command::Attributes,
     },
-    common::v1::WorkflowType,
+    common::v1::{Payload, WorkflowType},
     enums::v1::{CommandType, EventType as E, ParentClosePolicy},
     workflowservice::v1 as api,
 };
@@ -36,39 +39,52 @@ use crate::{
 /// Longer than a task's retries after a takeover, and shorter than a child waits for its parent.
 const SETTLES: Duration = Duration::from_secs(15);
 
-/// A synchronous pair in which the workflow `order` has started.
+/// A synchronous pair in which one run acts on another.
 struct Pair {
     west: Cluster,
     east: Cluster,
     west_faults: Arc<Faults>,
     east_faults: Arc<Faults>,
-    /// A workflow id on another shard than `order`, so that each has its own stream.
+    /// The workflow id of the run that acts.
+    actor: &'static str,
+    /// A workflow id on another shard than the actor, so that each has its own stream.
     other: &'static str,
 }
 
 impl Pair {
+    /// The actor is the workflow `order`, which has started.
     async fn new() -> Self {
+        let pair = Self::with_actor("order").await;
+        pair.west.begin(starting("order")).await;
+        pair
+    }
+
+    async fn with_actor(actor: &'static str) -> Self {
         simulate();
         let mut stores = new_stores();
         let [west_faults, east_faults] = stores.each_mut().map(Faults::wrap);
         let (west, east) = replicating_on(stores).await;
         make_synchronous(&west, &east).await;
-        west.begin(starting("order")).await;
         let mut ids = (0..).map(|n| format!("other-{n}"));
-        let other = ids.find(|id| shard_of(&west, id) != shard_of(&west, "order"));
+        let other = ids.find(|id| shard_of(&west, id) != shard_of(&west, actor));
         Self {
             west,
             east,
             west_faults,
             east_faults,
+            actor,
             other: other.unwrap().leak(),
         }
     }
 
     /// Gets these commands of `order` confirmed, while west cannot load the other workflow.
     async fn decide_without_effect(&self, commands: Vec<Command>) {
-        make_unreadable(&self.west, &self.west_faults, self.other, self.other).await;
+        self.prevent_effect().await;
         self.west.work("order", commands).await;
+    }
+
+    async fn prevent_effect(&self) {
+        make_unreadable(&self.west, &self.west_faults, self.other, self.other).await;
     }
 
     fn allow_effect(&self) {
@@ -77,7 +93,7 @@ impl Pair {
 
     /// Stops east from applying the writes of the workflows with this prefix.
     async fn stall_east(&self, prefix: &'static str) {
-        make_unreadable(&self.east, &self.east_faults, prefix, "order").await;
+        make_unreadable(&self.east, &self.east_faults, prefix, self.actor).await;
     }
 
     /// Moves the namespace to east, which never receives the writes that it has not applied.
@@ -295,5 +311,75 @@ async fn an_unrecorded_signal_does_not_reach_the_next_run_of_its_target() {
     assert_eq!(count(east, target, E::WorkflowExecutionSignaled).await, 0);
     let reports = count(east, "order", E::ExternalWorkflowExecutionSignaled).await;
     assert_eq!(reports, 1);
+    pair.stop().await;
+}
+
+#[tokio::test]
+async fn an_unrecorded_cancellation_does_not_reach_the_next_run_of_its_target() {
+    let pair = Pair::new().await;
+    let (west, east, target) = (&pair.west, &pair.east, pair.other);
+    west.begin(starting(target)).await;
+    west.work(target, Vec::new()).await;
+    let attributes = RequestCancelExternalWorkflowExecutionCommandAttributes {
+        workflow_id: target.into(),
+        ..Default::default()
+    };
+    let attributes =
+        Attributes::RequestCancelExternalWorkflowExecutionCommandAttributes(attributes);
+    let cancelling = command(
+        CommandType::RequestCancelExternalWorkflowExecution,
+        attributes,
+    );
+    pair.decide_without_effect(cancelling).await;
+    pair.stall_east("order").await;
+    pair.allow_effect();
+    west.work(target, completing()).await;
+    west.begin(starting(target)).await;
+
+    pair.take_over_while_stalled().await;
+    let requests = count(east, target, E::WorkflowExecutionCancelRequested).await;
+    assert_eq!(requests, 0);
+    let reports = count(east, "order", E::ExternalWorkflowExecutionCancelRequested).await;
+    assert_eq!(reports, 1);
+    pair.stop().await;
+}
+
+#[tokio::test]
+async fn an_unrecorded_signal_with_start_does_not_reach_the_next_run_of_its_target() {
+    let pair = Pair::new().await;
+    let (west, east, target) = (&pair.west, &pair.east, pair.other);
+    let input = api::SignalWithStartWorkflowExecutionRequest {
+        workflow_id: target.into(),
+        signal_name: "pay".into(),
+        workflow_type: starting(target).workflow_type,
+        task_queue: queue(target),
+        ..Default::default()
+    };
+    let attributes = ScheduleNexusOperationCommandAttributes {
+        endpoint: "__temporal_system".into(),
+        service: "temporal.api.workflowservice.v1.WorkflowService".into(),
+        operation: "SignalWithStartWorkflowExecution".into(),
+        input: Some(Payload {
+            metadata: [("encoding".into(), "binary/protobuf".into())].into(),
+            data: prost::Message::encode_to_vec(&input).into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let attributes = Attributes::ScheduleNexusOperationCommandAttributes(attributes);
+    // A failed call is recorded, so the call must not fail before east is stalled.
+    pair.stall_east(target).await;
+    west.work(
+        "order",
+        command(CommandType::ScheduleNexusOperation, attributes),
+    )
+    .await;
+    pair.until_other_is_stored(west).await;
+    pair.stall_east("order").await;
+    west.work(target, continuing()).await;
+
+    pair.take_over_while_stalled().await;
+    assert_eq!(count(east, target, E::WorkflowExecutionSignaled).await, 0);
+    assert_eq!(count(east, "order", E::NexusOperationCompleted).await, 1);
     pair.stop().await;
 }

@@ -42,17 +42,28 @@ pub(super) async fn write_remote_buffer(
 
 /// Returns the mark of a request that may have been sent before. The other run may have been
 /// replaced since, so its shard then looks for the request in the earlier runs.
-pub(super) fn mark(
+///
+/// No attempt of the request is older than both `initiated_at` and the task. The first is ahead of
+/// the wall clock if its run has skipped time, and a task is younger than its request if it was
+/// replicated or rebuilt.
+pub(super) fn repeat(
     deps: &ExecutorDeps,
     task: &QueuedTask,
-    initiated: &HistoryEvent,
+    initiated_at: Timestamp,
 ) -> Option<TaskRepeat> {
-    // An event is ahead of the wall clock if its run has skipped time, and a task is younger than
-    // its event if it was replicated or rebuilt.
-    let event_time = initiated.event_time.as_ref().map(time::from_proto);
-    let initiated_at = event_time.map_or(task.at, |at| at.min(task.at));
+    let initiated_at = initiated_at.min(task.at);
     let is_late = PROMPT < Timestamp::from_nanos(deps.clock.now_nanos()).since(initiated_at);
     (is_late || deps.inherited_at_version(task).is_some()).then_some(TaskRepeat {
         initiated_time: initiated_at.nanos(),
     })
+}
+
+/// [`repeat`] for the request that this event has initiated.
+pub(super) fn repeat_of_event(
+    deps: &ExecutorDeps,
+    task: &QueuedTask,
+    initiated: &HistoryEvent,
+) -> Option<TaskRepeat> {
+    let event_time = initiated.event_time.as_ref().map(time::from_proto);
+    repeat(deps, task, event_time.unwrap_or(task.at))
 }
