@@ -3,7 +3,7 @@
 //! only skips its task, so it also gets NOT_FOUND for a branch that a deletion has erased.
 
 use cluster_core::{MutableState, VersionHistories, VersionItem};
-use cluster_shard::Shard;
+use cluster_shard::{Shard, Txn, TxnError};
 use prost::Message;
 use proto_ids::{EventId, RunKey};
 use proto_messages::{
@@ -163,6 +163,10 @@ impl ReplicationHost {
             .history(key, Some(&history.branch), from, range.until, limit)
             .await;
         let page = read.map_err(status::read)?;
+        let reached = page.batches.last().map_or(from, |batch| batch.next);
+        if page.next.is_none() && reached < range.until {
+            require_not_removed(&shard, key).await?;
+        }
         let before = match digests == Digests::BeforeAndAtEnd && !page.batches.is_empty() {
             true => checkpoints::before(&shard, key, history, from).await?,
             false => None,
@@ -265,6 +269,21 @@ impl ReplicationHost {
             buffered_events: i32::try_from(state.buffered_events.len()).unwrap_or(i32::MAX),
             state_digest: digest::of_state(state).to_vec().into(),
         })
+    }
+}
+
+/// Events are read without the run's lock, so a removal can erase them after the run was found. A
+/// peer would take the short page for lost data.
+async fn require_not_removed(shard: &Shard, key: &RunKey) -> Result<(), Status> {
+    let is_removed = async |txn: &mut Txn| {
+        Ok(txn.peek(&key.run_id).await?.is_none() || txn.is_half_removed(key).await?)
+    };
+    let found = shard.replicate(&key.namespace_id, &key.workflow_id, is_removed);
+    match Box::pin(found).await {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(Status::not_found("the run was deleted during the read")),
+        Err(TxnError::Decided(error) | TxnError::Shard(error)) => Err(status::shard(error)),
+        Err(other) => Err(Status::unavailable(other.to_string())),
     }
 }
 

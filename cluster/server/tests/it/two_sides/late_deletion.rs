@@ -1,6 +1,12 @@
-//! A deletion that its cluster has not carried out when another cluster takes over.
+//! A deletion that races another cluster's takeover, or its fetch of the run's events.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::{
     FutureExt,
@@ -9,13 +15,14 @@ use futures::{
 use parking_lot::Mutex;
 use proto_messages::temporal::api::workflowservice::v1 as api;
 use proto_replication::temporal::server::api::adminservice::v1::{
-    GetWorkflowExecutionRawHistoryV2Request, ImportWorkflowExecutionRequest,
+    CloseShardRequest, GetWorkflowExecutionRawHistoryV2Request, ImportWorkflowExecutionRequest,
 };
 use scenarios_sim::test_env::simulate;
 use schema_store::{
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},
 };
+use tonic::Code;
 
 use super::{
     losing_side::{cut, heal, take_over},
@@ -127,4 +134,58 @@ async fn a_standby_refuses_the_import_of_a_deleted_run() {
     let refusal = refusal.unwrap_err();
     assert!(refusal.message().contains("cluster west"), "{refusal}");
     stop([west, east]).await;
+}
+
+/// Delays the next read of events while it is set.
+#[derive(Default)]
+struct SlowRead(AtomicBool);
+
+impl Observer for SlowRead {
+    fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
+        let is_slow = operation == "ReadHistoryBranch" && self.0.swap(false, Ordering::Relaxed);
+        let delay = || tokio::time::sleep(Duration::from_secs(2)).map(|()| Fate::Done);
+        is_slow.then(|| delay().boxed())
+    }
+
+    fn called(&self, _: Part, _: &'static str, _: Duration, _: Option<Failure>) {}
+}
+
+/// A peer takes a page without the events for lost data, and makes its task a dead letter.
+#[tokio::test]
+async fn a_fetch_that_a_deletion_overtakes_finds_no_run() {
+    simulate();
+    let slow = Arc::new(SlowRead::default());
+    let store = observed(MemoryStore::new().store(), slow.clone());
+    let west = start_with_worker_on("west", store).await;
+    register(&west, "orders", &["west"]).await;
+    let run_id = west.begin(starting("gone")).await;
+    west.work("gone", completing()).await;
+    let mut admin = west.admin();
+    for shard_id in 1..=SHARDS {
+        let emptying_the_cache = CloseShardRequest { shard_id };
+        admin.close_shard(emptying_the_cache).await.unwrap();
+    }
+    let namespace = west.node.registry().by_name(&"orders".into()).unwrap();
+    let fetch = GetWorkflowExecutionRawHistoryV2Request {
+        namespace_id: namespace.id.to_string(),
+        execution: run("gone", &run_id),
+        maximum_page_size: 100,
+        with_checkpoints: true,
+        ..Default::default()
+    };
+
+    slow.0.store(true, Ordering::Relaxed);
+    let (fetched, ()) = tokio::join!(admin.get_workflow_execution_raw_history_v2(fetch), async {
+        until("the fetch reads", async || !slow.0.load(Ordering::Relaxed)).await;
+        let delete = api::DeleteWorkflowExecutionRequest {
+            namespace: "orders".into(),
+            workflow_execution: run("gone", ""),
+        };
+        let mut client = west.workflows();
+        client.delete_workflow_execution(delete).await.unwrap();
+    });
+
+    let batches = fetched.map(|page| page.into_inner().history_batches.len());
+    assert_eq!(batches.map_err(|error| error.code()), Err(Code::NotFound));
+    stop([west]).await;
 }
