@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage waits "new namespaces and clients, an older directory, a company's CAs and service accounts, on running pairs"
+stage waits "new namespaces and clients, an older directory, a company's CAs, service accounts and a renumbering, on running pairs"
 needs python iproute debug webui-server kubernetes temporal-cli
 
 run() {
@@ -7,4 +7,5 @@ run() {
   check_deployment teams "$DEBUG_BIN"
   check_deployment company "$DEBUG_BIN"
   check_deployment service_accounts "$DEBUG_BIN"
+  check_deployment renumbering "$DEBUG_BIN"
 }

@@ -28,6 +28,7 @@ mod kubernetes_args;
 mod observed;
 mod plan;
 mod render;
+mod renumber;
 mod report;
 mod rotate;
 mod sites;

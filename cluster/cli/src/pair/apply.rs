@@ -4,22 +4,25 @@
 //! directory. After that, each round reads the clusters to find what is left, so the command can be
 //! killed and repeated.
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use cluster_runtime::terminal::shell_option;
 
 use super::{
     access, adopt,
     authorities::{Authorities, Holder, Phase},
+    beside::OtherPairs,
     converge::{self, Convergence},
     description::Description,
     directory::Directory,
-    files,
+    files::{self, PROFILES},
     guard::{Departure, Edit},
     helm_commands::{HelmCommands, run_lines},
     observed::Observed,
     plan,
+    renumber::{self, Rebuild},
     report::{DirectoryArgs, PairReport},
     sites::Sites,
     steps::{Step, Steps},
@@ -43,6 +46,10 @@ pub struct ApplyArgs {
     /// you are undoing a change. Can be repeated.
     #[arg(long, value_name = "SITE")]
     pub keeps_data: Vec<String>,
+    /// The directory of another pair. Once this pair matches its description, print the rebuilds that
+    /// give its sites other names and failover versions than that pair's. Can be repeated.
+    #[arg(long, value_name = "DIR")]
+    pub beside: Vec<PathBuf>,
     /// The directory and the output format.
     #[command(flatten)]
     pub common: DirectoryArgs,
@@ -70,6 +77,7 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
     let observed = Sites::new(&before, &directory.root, operator)
         .observe()
         .await;
+    let rebuilds = rebuilds(&args, &description, &observed)?;
     if args.supersede {
         directory.state.generations.supersede(&observed);
     }
@@ -113,7 +121,37 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
         );
         report.steps.push(Step::new("ca", text));
     }
-    report.conclude(directory.command("apply"), args.common.output)
+    // A rebuild leaves one copy, so it must not begin before the previous one has ended.
+    if report.is_settled() {
+        report.steps.extend(steps_of(&rebuilds, &directory));
+    }
+    report.conclude(next_command(&args, &directory), args.common.output)
+}
+
+fn rebuilds(
+    args: &ApplyArgs,
+    description: &Description,
+    observed: &Observed,
+) -> anyhow::Result<Vec<Rebuild>> {
+    let others = OtherPairs::read(description, &args.beside)?;
+    let namespaces = observed.namespaces();
+    renumber::rebuilds(description, &others, |site| {
+        namespaces.iter().any(|one| one.active == site)
+    })
+}
+
+fn steps_of(rebuilds: &[Rebuild], directory: &Directory) -> Vec<Step> {
+    let (profiles, apply) = (directory.shown(PROFILES), directory.command("apply"));
+    let step =
+        |rebuild: &Rebuild| Step::new(&rebuild.site, rebuild.instructions(&profiles, &apply));
+    rebuilds.iter().map(step).collect()
+}
+
+fn next_command(args: &ApplyArgs, directory: &Directory) -> String {
+    let beside = args.beside.iter();
+    let beside = beside.map(|other| shell_option("--beside", &other.display().to_string()));
+    let words = [directory.command("apply")].into_iter().chain(beside);
+    Vec::from_iter(words).join(" ")
 }
 
 /// Checks an edit against the running clusters, and removes a site that the edit drops.

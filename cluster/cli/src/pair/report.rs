@@ -109,6 +109,11 @@ impl PairReport {
         Ok(ExitCode::from(self.exit_code()))
     }
 
+    /// Whether the pair matches its description, and is protected.
+    pub(super) fn is_settled(&self) -> bool {
+        self.exit_code() == 0
+    }
+
     fn exit_code(&self) -> u8 {
         if !self.steps.is_empty()
             || !self.remaining_actions.is_empty()
@@ -161,7 +166,7 @@ impl PairReport {
             );
             lines.extend(self.steps.iter().map(|step| format!("  {step}")));
             lines.push(format!("  then run: {command}"));
-        } else if self.exit_code() == 0 {
+        } else if self.is_settled() {
             lines.push("every host uses the pair's current files".to_owned());
         }
         lines
