@@ -266,7 +266,7 @@ impl Applier {
                 }
                 Round::Gap(missing) => {
                     let base = work.non_history.base.as_ref();
-                    if base::share(at, key, base, &work.items).await? {
+                    if base::share(at, key, base, &work.items, &self.here()).await? {
                         continue;
                     }
                     match Box::pin(self.fill_gap(at, &mut work, missing, progress)).await {

@@ -1,13 +1,26 @@
 //! A run that a reset made shares its beginning with its base here, as it does where it was made: those events are neither fetched nor
 //! stored again. Where the base is not here, or not so far, they are.
+//!
+//! The shared events are a commit of their own. If the run's own events never follow, that bare copy
+//! is removed.
+
+use std::time::Duration;
 
 use cluster_core::{MutableState, VersionItem, component::start::BaseRun};
-use cluster_shard::{CurrentChange, ShardError, Txn};
-use proto_ids::{EventId, RunKey};
+use cluster_shard::{CurrentChange, Shard, ShardError, Txn};
+use proto_ids::{EventId, FormatLevel, RunKey};
 use replication_ndc::branch;
 use tonic::Status;
 
-use super::{context::ApplyTarget, error::ApplyError, rebuild, status, transaction::keep_tasks};
+use super::{
+    context::{ApplyTarget, LocalCluster},
+    error::ApplyError,
+    fence, rebuild, status, timers,
+    transaction::keep_tasks,
+};
+
+/// The run's own events normally follow at once. A task that comes later makes the copy again.
+const BARE_COPY_LASTS: Duration = Duration::from_secs(30);
 
 /// Makes a run that is not here yet as far as it equals its base. `items` are its branch at the source. Returns whether it did.
 pub(super) async fn share(
@@ -15,9 +28,18 @@ pub(super) async fn share(
     key: &RunKey,
     base: Option<&BaseRun>,
     items: &[VersionItem],
+    here: &LocalCluster,
 ) -> Result<bool, Status> {
     let Some(base) = base else { return Ok(false) };
-    let fork = async |txn: &mut Txn| fork(txn, key, base, items).await;
+    let fork = async |txn: &mut Txn| {
+        fence::check_unchanged(txn, at)?;
+        let is_forked = fork(txn, key, base, items).await?;
+        // An older host would take the bare copy for the loser of a conflict, and relay it.
+        if is_forked && FormatLevel::V7 <= here.format_level {
+            timers::stage_check(txn, &key.run_id, VersionItem::default(), BARE_COPY_LASTS)?;
+        }
+        Ok(is_forked)
+    };
     let forked = at
         .shard
         .replicate(&key.namespace_id, &key.workflow_id, fork);
@@ -30,6 +52,26 @@ pub(super) async fn share(
 pub(super) fn is_bare_copy(run: &MutableState) -> bool {
     let shared = run.versions.current().branch.ancestors.last();
     run.execution_info.zombie && shared.is_some_and(|s| s.end == run.execution_info.next_event_id)
+}
+
+/// Removes the run if it is a bare copy. That loses nothing, because the base has all of its events.
+pub(super) async fn remove_if_bare(shard: &Shard, key: &RunKey) -> Result<(), Status> {
+    let remove = async |txn: &mut Txn| {
+        let is_bare = |run: &&MutableState| is_bare_copy(run) && run.versions.histories.len() == 1;
+        let bare = txn.peek(&key.run_id).await?.filter(is_bare);
+        let branch = bare.map(|run| run.versions.current().branch.clone());
+        if branch.is_some() {
+            txn.delete(&key.run_id)?;
+        }
+        Ok(branch)
+    };
+    let removed = Box::pin(shard.replicate(&key.namespace_id, &key.workflow_id, remove)).await;
+    if let Some(branch) = removed.map_err(|error| status::txn(error, key))?
+        && let Err(error) = shard.delete_branch(&branch).await
+    {
+        tracing::warn!(run = %key, %error, "cannot delete the branch of an incomplete reset");
+    }
+    Ok(())
 }
 
 async fn fork(

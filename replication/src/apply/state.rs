@@ -29,7 +29,8 @@ impl Applier {
         {
             return Ok(Outcome::Skipped);
         }
-        base::share(at, key, state.non_history.base.as_ref(), &state.items).await?;
+        let base = state.non_history.base.as_ref();
+        base::share(at, key, base, &state.items, &self.here()).await?;
         if self.reach(at, key, &state.items, progress).await? == Outcome::Skipped {
             return Ok(Outcome::Skipped);
         }

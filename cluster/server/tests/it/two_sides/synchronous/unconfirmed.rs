@@ -80,7 +80,7 @@ async fn isolate_west(west: &Cluster, east: &Cluster) {
 }
 
 /// Heals the link, and checks that west ends up with exactly the runs that east had without it.
-async fn rejoin(west: &Cluster, east: &Cluster, ids: &[&str]) {
+pub(super) async fn rejoin(west: &Cluster, east: &Cluster, ids: &[&str]) {
     let histories = async || {
         let mut all = Vec::new();
         for id in ids {
