@@ -29,8 +29,13 @@ pub(super) fn changes(source: &Stored<'_>, reader: &Stored<'_>) -> Vec<String> {
                 .held
                 .values()
                 .any(|task| task.run_id == key.run_id.as_str());
+        // A deposed cluster replaces its copy, and then requests the state outside the history.
+        // Its own task stays unacknowledged until it has done both.
+        let is_being_discarded = namespace.fences.iter().next().is_some()
+            && reader.unacknowledged(key, source).next().is_some();
         if !is_own
             || is_on_its_way
+            || is_being_discarded
             || run.versions.current().last() != copy.versions.current().last()
         {
             return None;
