@@ -69,14 +69,22 @@ pub struct Shard(pub(crate) Arc<ShardInner>, Purpose);
 #[derive(Clone)]
 struct Purpose {
     reveals: Reveals,
-    principal: Option<Arc<Principal>>,
+    caller: Caller,
+}
+
+#[derive(Clone)]
+enum Caller {
+    /// The shard's own tasks, and replication.
+    Server,
+    /// A call of the history service, with its principal if events record it.
+    Call(Option<Arc<Principal>>),
 }
 
 impl Purpose {
     /// The server's own work.
     const OWN: Self = Self {
         reveals: Reveals::Confirmed,
-        principal: None,
+        caller: Caller::Server,
     };
 }
 
@@ -194,15 +202,28 @@ impl Shard {
         self
     }
 
-    /// Returns a handle whose transactions record this caller in their events.
+    /// Returns a handle for a call. Its transactions record the principal in their events, and
+    /// confirm the ownership before they refuse.
     #[must_use]
     pub fn on_behalf_of(mut self, principal: Option<Arc<Principal>>) -> Self {
-        self.1.principal = principal;
+        self.1.caller = Caller::Call(principal);
         self
     }
 
+    pub(crate) fn without_caller(mut self) -> Self {
+        self.1.caller = Caller::Server;
+        self
+    }
+
+    pub(crate) fn serves_call(&self) -> bool {
+        matches!(self.1.caller, Caller::Call(_))
+    }
+
     pub(crate) fn principal(&self) -> Option<Arc<Principal>> {
-        self.1.principal.clone()
+        match &self.1.caller {
+            Caller::Server => None,
+            Caller::Call(principal) => principal.clone(),
+        }
     }
 
     pub(crate) fn confirmation_gate(&self) -> ConfirmationGate<'_> {

@@ -380,6 +380,7 @@ impl Txn {
         if awaited.is_some() {
             self.locked.cached.before_workflow_task = awaited;
         }
+        let is_refusal = result.is_err();
         let answer = self.locked.pending(result);
         let (mut shard, began) = self.locked.stopwatch();
         let (mode, namespace, entry) =
@@ -387,6 +388,10 @@ impl Txn {
         drop(self);
         submitted?;
         let answer = answer.durable().await?;
+        // A refusal commits nothing, so it would not tell a former owner that its state is outdated.
+        if is_refusal && shard.serves_call() {
+            Box::pin(shard.confirm()).await?;
+        }
         match mode {
             Mode::Active => shard.0.host.background.transaction(began),
             Mode::Replicating => shard = shard.revealing(Reveals::Unconfirmed),

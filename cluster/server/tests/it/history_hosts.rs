@@ -7,7 +7,8 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use proto_ids::ShardId;
 use proto_messages::temporal::{
-    api::common::v1::WorkflowExecution, server::api::enums::v1::HealthState as State,
+    api::{common::v1::WorkflowExecution, workflowservice::v1 as api},
+    server::api::enums::v1::HealthState as State,
 };
 use proto_replication::temporal::server::api::adminservice::v1::*;
 use scenarios_sim::test_env::simulate;
@@ -130,4 +131,41 @@ async fn a_host_is_found_by_its_address_a_shard_or_a_workflow() {
         assert_eq!(describe(wrong).await.unwrap_err().code(), code);
     }
     stop([first, second]).await;
+}
+
+/// Two hosts that have lost sight of each other both claim every shard.
+#[tokio::test]
+async fn a_former_owner_rejects_no_call_for_a_state_that_has_changed() {
+    simulate();
+    let former = start("west", |_| {}).await;
+    register(&former, "orders", &["west"]).await;
+    let request = start_request("order");
+    let started = former.workflows().start_workflow_execution(request).await;
+    started.unwrap();
+    // In simulated time. Its next write would tell the host that it has lost the shard.
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    former.describe("order").await;
+
+    let other = start_on("west", former.store.clone()).await;
+    let terminate = api::TerminateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: Some(WorkflowExecution {
+            workflow_id: "order".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let mut client = other.workflows();
+    client
+        .terminate_workflow_execution(terminate)
+        .await
+        .unwrap();
+
+    let again = api::StartWorkflowExecutionRequest {
+        request_id: "again".into(),
+        ..start_request("order")
+    };
+    let started = former.workflows().start_workflow_execution(again).await;
+    assert!(started.unwrap().into_inner().started);
+    stop([former, other]).await;
 }

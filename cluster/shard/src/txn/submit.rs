@@ -356,7 +356,7 @@ impl Txn {
             workflow: self.locked.entry.clone(),
             epoch: self.locked.cached.epoch,
             // The tasks of the write do not act for its caller.
-            shard: shard.clone().on_behalf_of(None),
+            shard: shard.clone().without_caller(),
             runs,
             ticket,
             since: Instant::now(),
