@@ -15,7 +15,10 @@ use tonic::Status;
 
 use cluster_core::{
     CacheEpoch, Durability, MutableState, Refusal, Reply, Transition,
-    component::{versioning::Dispatched, workflow_task::StartWorkflowTask},
+    component::{
+        versioning::Dispatched,
+        workflow_task::{StartWorkflowTask, TakeOverWorkflowTask},
+    },
 };
 use cluster_deployments::version;
 use cluster_rpc::status;
@@ -54,6 +57,11 @@ pub async fn started(
     };
     let mut delivery = Delivery::default();
     let updated = engine.update(&shard, &key, |ms, ctx| {
+        // Writing the previous cluster's buffer replaces this task. The start would be refused for
+        // that, which stores nothing, and matching would drop the run's only task.
+        if !ms.execution_info.remote_buffer.is_empty() {
+            return Ok((ms.handle(TakeOverWorkflowTask, ctx)?, None));
+        }
         let epoch = engine.cache_epoch(ms);
         let extent = extent(ms, &queue, epoch);
         let mut transition = ms.handle(core_request, ctx)?;
@@ -71,7 +79,7 @@ pub async fn started(
     });
     let started = updated.await?.value;
     let (view, fresh, extent, epoch) =
-        started.ok_or_else(|| status::not_found("the task has left the sticky queue"))?;
+        started.ok_or_else(|| status::not_found("the task has been scheduled again"))?;
     let mut task = view.answer(&shard, fresh).await?;
     if request.needs_eviction && extent == Extent::Full && engine.evicts(epoch) {
         task = Box::pin(eviction::hold(engine, &key, epoch, poll, task)).await?;

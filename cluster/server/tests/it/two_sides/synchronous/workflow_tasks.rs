@@ -95,3 +95,31 @@ async fn a_cluster_whose_standby_has_fallen_silent_hands_out_no_task() {
     assert_eq!(poll(&east).await.unwrap().attempt, 1);
     stop([west, east]).await;
 }
+
+/// The standby knows nothing of a repeated attempt's start, so it has a buffer but no started task.
+#[tokio::test]
+async fn a_takeover_delivers_the_signal_that_was_buffered_behind_a_repeated_task() {
+    simulate();
+    let (west, east) = synchronous().await;
+    west.begin(starting("order")).await;
+    let failure = api::RespondWorkflowTaskFailedRequest {
+        namespace: "orders".into(),
+        task_token: west.task("order").await.task_token,
+        ..Default::default()
+    };
+    let mut client = west.workflows();
+    client.respond_workflow_task_failed(failure).await.unwrap();
+    // In simulated time. The first attempt's timer would reschedule the task after the takeover.
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(west.task("order").await.attempt, 2);
+    west.signal("order").await;
+
+    cut_in_sync(&west, &east).await;
+    take_over(&east).await;
+
+    let task = poll(&east).await.expect("the workflow continues");
+    let events = task.history.unwrap().events;
+    let signals = versions_of(&events, EventType::WorkflowExecutionSignaled);
+    assert_eq!(signals.len(), 1);
+    stop([west, east]).await;
+}
