@@ -133,6 +133,9 @@ impl Locked {
             let found = store
                 .current_load(self.shard.id(), &key.namespace_id, &key.workflow_id)
                 .await?;
+            if found.is_some() {
+                self.confirm_loaded().await?;
+            }
             self.cached.current = Some(found);
         }
         Ok(self.cached.current.as_ref().unwrap_or(&None))
@@ -161,6 +164,7 @@ impl Locked {
             self.absent = Some(run_id.clone());
             return Ok(None);
         };
+        self.confirm_loaded().await?;
         let (execution_info_bytes, start_bytes) = (stored.hot.len(), stored.start.len());
         let item_bytes = stored.items.iter().map(|(_, value)| value.len()).sum();
         let row = stored.version;
@@ -188,6 +192,19 @@ impl Locked {
             checksum,
         });
         Ok(Some(self.cached.runs.len() - 1))
+    }
+
+    /// Fails if a later owner may have written what was just loaded. The standby's confirmations to
+    /// this owner say nothing about those writes, so the gate would release them unconfirmed.
+    async fn confirm_loaded(&self) -> Result<(), ShardError> {
+        let deps = &self.shard.0.host.deps;
+        let namespace = deps
+            .registry
+            .synchronous_by_id(&self.entry.key.namespace_id);
+        if namespace.is_some_and(|it| it.is_active_in(&deps.clusters.current_name())) {
+            Box::pin(self.shard.confirm()).await?;
+        }
+        Ok(())
     }
 
     /// Where the run is among the loaded ones.

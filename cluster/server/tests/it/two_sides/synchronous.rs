@@ -1,6 +1,7 @@
 //! Synchronous namespaces: what callers see while the standby confirms, and while it does not.
 
 mod fence;
+mod former_owner;
 mod half_reset;
 mod lost_workers;
 mod other_runs;
