@@ -24,6 +24,7 @@ mod activity_state;
 mod admission;
 mod again;
 mod backfill;
+mod bare_copy;
 mod base;
 mod buffer_gap;
 mod check;

@@ -23,7 +23,7 @@ use replication_ndc::{
 use replication_peer::wire::{self, EventCheck, NewRun};
 
 use super::{
-    again, base, check,
+    again, bare_copy, check,
     context::LocalCluster,
     error::ApplyError,
     pointer, rebuild, resets, timers,
@@ -97,7 +97,10 @@ pub(super) async fn absorb(
         check::check(txn, &work.key, incoming, &work.batches, checkpoints).await?;
     }
     let before = txn.peek(&work.key.run_id).await?;
-    let (is_new, was_copy_of_base) = (before.is_none(), before.is_some_and(base::is_bare_copy));
+    let (is_new, was_copy_of_base) = (
+        before.is_none(),
+        before.is_some_and(bare_copy::is_bare_copy),
+    );
     let mut absorbed = Absorbed::default();
     for batch in &work.batches {
         // Events that this cluster wrote and lost are all applied before anything is reapplied.

@@ -26,7 +26,7 @@ use tonic::{Code, Status};
 
 use super::{
     activity_state::in_flight,
-    base,
+    bare_copy,
     context::{Applier, ApplyTarget},
     error::ApplyError,
     status, unwritten,
@@ -77,7 +77,7 @@ impl Applier {
             return Ok(None);
         };
         // The sender takes this cluster's copy, which must not be the first half of its reset.
-        base::remove_if_bare(&at.shard.unconfirmed(), &task.key).await?;
+        bare_copy::remove_if_bare(&at.shard.unconfirmed(), &task.key).await?;
         let is_discarded = Box::pin(self.have_discarded(at, &task.key, write)).await?;
         Ok(is_discarded.then_some("the write was not confirmed before the takeover"))
     }

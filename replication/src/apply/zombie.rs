@@ -16,7 +16,7 @@ use replication_ndc::RunFacts;
 use tonic::Status;
 
 use super::{
-    base,
+    bare_copy,
     context::{Applier, LocalCluster},
     error::ApplyError,
     pointer, status, timers,
@@ -33,7 +33,7 @@ impl Applier {
         key: &RunKey,
         relayed: VersionItem,
     ) -> Result<(), Status> {
-        base::remove_if_bare(shard, key).await?;
+        bare_copy::remove_if_bare(shard, key).await?;
         let here = self.here();
         let check = async |txn: &mut Txn| check(txn, &key.run_id, relayed, &here).await;
         let checked = shard.replicate(&key.namespace_id, &key.workflow_id, check);
