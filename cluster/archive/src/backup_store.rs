@@ -6,9 +6,10 @@
 mod place;
 mod probe;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use cluster_runtime::retry;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use tokio::sync::OnceCell;
 
@@ -21,6 +22,10 @@ use crate::{
     policy::Archives,
     storage::{Directory, Listing},
 };
+
+/// A restore reads thousands of objects, and some request to a healthy bucket always fails.
+const READ_RETRIES: retry::Policy =
+    retry::Policy::exponential(Duration::from_millis(100), Duration::from_secs(1)).attempts(5);
 
 /// The objects below a backup's URI. It knows nothing of their format. Cheap to clone.
 #[derive(Clone)]
@@ -136,11 +141,11 @@ impl BackupStore {
 
     /// Returns `None` if the object does not exist. Fails with `Damaged` if it is larger.
     pub async fn get(&self, name: &str, bytes_max: usize) -> Result<Option<Bytes>> {
-        if let Some(data) = self.place.get(name, bytes_max).await? {
+        if let Some(data) = retry_read(|| self.place.get(name, bytes_max)).await? {
             return Ok(Some(data));
         }
         match self.stray().await? {
-            Some(stray) => stray.get(name, bytes_max).await,
+            Some(stray) => retry_read(|| stray.get(name, bytes_max)).await,
             None => Ok(None),
         }
     }
@@ -172,9 +177,9 @@ impl BackupStore {
 
     /// Lists the names in one folder that start with `prefix` and follow `after`, in ascending order.
     pub async fn page(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
-        let listing = self.place.page(prefix, after).await?;
+        let listing = retry_read(|| self.place.page(prefix, after)).await?;
         match self.stray().await? {
-            Some(stray) => Ok(listing.merge(stray.page(prefix, after).await?)),
+            Some(stray) => Ok(listing.merge(retry_read(|| stray.page(prefix, after)).await?)),
             None => Ok(listing),
         }
     }
@@ -194,14 +199,14 @@ impl BackupStore {
 
     /// Returns the first `limit` folders directly below the URI.
     pub async fn folders(&self, limit: usize) -> Result<Vec<String>> {
-        self.place.folders(limit).await
+        retry_read(|| self.place.folders(limit)).await
     }
 
     async fn stray(&self) -> Result<Option<&Place>> {
         let Some(stray) = &self.stray else {
             return Ok(None);
         };
-        let has_strays = async || match stray.page("", None).await {
+        let has_strays = async || match retry_read(|| stray.page("", None)).await {
             // The server does not accept such keys.
             Err(ArchiveError::Invalid(_)) => Ok(false),
             listing => listing.map(|listing| !listing.names.is_empty()),
@@ -209,6 +214,10 @@ impl BackupStore {
         let has_strays = self.learned.has_strays.get_or_try_init(has_strays).await?;
         Ok(has_strays.then_some(stray))
     }
+}
+
+async fn retry_read<T, F: Future<Output = Result<T>>>(read: impl FnMut() -> F) -> Result<T> {
+    retry::retry(&READ_RETRIES, ArchiveError::is_transient, read).await
 }
 
 #[cfg(test)]

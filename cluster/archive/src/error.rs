@@ -47,6 +47,10 @@ impl ArchiveError {
         }
     }
 
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self, Self::Busy(_))
+    }
+
     pub(crate) fn damaged(cause: impl ToString) -> Self {
         Self::Damaged(cause.to_string())
     }

@@ -207,8 +207,8 @@ impl Archives {
                 (Kind::Visibility, None) => VISIBILITY_PROBE,
                 _ => PROBE,
             };
-            let is_busy = |error: &ArchiveError| matches!(error, ArchiveError::Busy(_));
-            retry::retry(&PROBE_RETRIES, is_busy, || location.probe(name)).await
+            let probe = || location.probe(name);
+            retry::retry(&PROBE_RETRIES, ArchiveError::is_transient, probe).await
         };
         let cause = match tokio::time::timeout(PROBE_TIMEOUT, probe).await {
             Ok(Ok(())) => return Ok(()),

@@ -135,8 +135,7 @@ impl BackupStore {
 }
 
 async fn patiently<T, F: Future<Output = Result<T>>>(call: impl FnMut() -> F) -> Result<T> {
-    let is_busy = |error: &ArchiveError| matches!(error, ArchiveError::Busy(_));
-    retry::retry(&RETRIES, is_busy, call).await
+    retry::retry(&RETRIES, ArchiveError::is_transient, call).await
 }
 
 fn is_allowed(result: Result<()>) -> Result<bool> {

@@ -193,6 +193,26 @@ async fn disable_stores_the_last_changes_although_the_storage_fails_briefly() {
 }
 
 #[tokio::test]
+async fn a_preview_reads_many_objects_although_some_requests_fail() {
+    let storage = Storage::new().await;
+    let west = storage.backed_up_cluster("--retention 1h").await;
+    start_workflow(&west, "orders", "order").await;
+    for _ in 0..40 {
+        signal(&west, Vec::new()).await;
+        sleep(Duration::from_secs(10)).await;
+    }
+    storage.bucket.take_requests();
+    storage.bucket.set_failure_rate(0.05);
+
+    let preview = "namespace restore --from gs://backups/orders --dry-run";
+    let (code, lines) = printed(&west, preview).await;
+
+    assert_eq!(code, 0, "{lines:?}");
+    assert!(40 < storage.bucket.take_requests().len());
+    stop([west]).await;
+}
+
+#[tokio::test]
 async fn succeed_waits_for_the_decision_on_a_cluster_that_has_just_started() {
     let storage = Storage::new().await;
     let west = storage.backed_up_cluster("--retention 1h").await;
