@@ -2,6 +2,7 @@
 
 use cluster_core::MutableState;
 use cluster_shard_state::RunProgress;
+use futures::future::try_join_all;
 use proto_ids::{NamespaceId, RunKey, WorkflowId};
 use schema_store::execution::CurrentRecord;
 use tokio::sync::watch;
@@ -32,7 +33,7 @@ impl Shard {
             let key = run.mutable_state.key.clone();
             drop(locked);
             let value = Box::pin(self.read_stored(&key, f)).await?;
-            self.confirm_glance(&key).await?;
+            self.await_standby(&key).await?;
             return Ok(value);
         }
         let value = locked.answer(|cached| found.map(|at| f(&cached.runs[at].mutable_state)));
@@ -66,7 +67,32 @@ impl Shard {
     }
 
     /// Waits until the standby of a synchronous namespace has what [`Self::glance`] has returned.
-    pub async fn confirm_glance(&self, key: &RunKey) -> Result<(), ShardError> {
+    pub async fn confirm_glances(&self, keys: &[RunKey]) -> Result<(), ShardError> {
+        let registry = &self.0.host.deps.registry;
+        let is_synchronous =
+            |key: &&RunKey| registry.synchronous_by_id(&key.namespace_id).is_some();
+        let keys = Vec::from_iter(keys.iter().filter(is_synchronous));
+        if keys.is_empty() {
+            return Ok(());
+        }
+        // The store may have returned a later owner's write, which this one knows nothing about.
+        self.confirm().await?;
+        try_join_all(keys.into_iter().map(async |key| {
+            // It may also have returned a commit whose response has not arrived here. The gate
+            // learns of that write only with the response.
+            let workflow = key_of(&key.namespace_id, &key.workflow_id);
+            if self.0.cache.holds(&workflow) {
+                let pending = Locked::lock(self, workflow).await?.answer(|_| ());
+                return (self.reveal(pending, &key.namespace_id, &key.workflow_id)).await;
+            }
+            self.await_standby(key).await
+        }))
+        .await?;
+        Ok(())
+    }
+
+    /// Waits until the standby of a synchronous namespace has the workflow's finished commits.
+    pub async fn await_standby(&self, key: &RunKey) -> Result<(), ShardError> {
         let (gate, workflow) = (
             self.confirmation_gate(),
             (&key.namespace_id, &key.workflow_id),

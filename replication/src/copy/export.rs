@@ -56,9 +56,12 @@ pub(crate) async fn export(
             count = shard.background_turn(READ_COST, count).await;
         }
         let wanted = &left[..count];
-        let finds = wanted.iter().map(|run| find(shard, run, omit_closed_by));
+        let keys = Vec::from_iter(wanted.iter().map(key_of));
+        let found = try_join_all(keys.iter().map(|key| find(shard, key, omit_closed_by))).await?;
+        // A takeover discards unconfirmed writes, and its backup continues the same chain.
+        shard.confirm_glances(&keys).await.map_err(status::shard)?;
         let mut reads = Vec::new();
-        for (run, found) in wanted.iter().zip(try_join_all(finds).await?) {
+        for (run, found) in wanted.iter().zip(found) {
             // Histories can be large, so the size is checked before they are read.
             if RESPONSE_BYTES <= bytes {
                 break;
@@ -79,18 +82,15 @@ fn key_of(run: &RunToExport) -> RunKey {
 
 async fn find(
     shard: &Shard,
-    run: &RunToExport,
+    key: &RunKey,
     omit_closed_by: Option<Timestamp>,
 ) -> Result<Found, Status> {
-    let key = key_of(run);
     let read = |state: &MutableState| snapshot(state, omit_closed_by);
-    let mut found = shard.glance(&key, read).await;
+    let mut found = shard.glance(key, read).await;
     // The start of a workflow task is written behind, and is lost if this host dies.
     if matches!(&found, Ok(Found::Run(snapshot)) if snapshot.has_started_task) {
-        found = shard.read_stored(&key, read).await;
+        found = shard.read_stored(key, read).await;
     }
-    // A takeover discards unconfirmed writes, and its backup continues the same chain.
-    shard.confirm_glance(&key).await.map_err(status::shard)?;
     found.or_else(|error| absence(error).map(Found::Absent))
 }
 

@@ -301,7 +301,7 @@ async fn record(
         Ok(_) => release(deps, task, &wanted.child, &run_id).await,
         Err(UpdateError::Refused(Refusal::Closed(_)) | UpdateError::NotFound) => {
             // The child must not follow a close that a takeover would discard.
-            if let Err(error) = shard.confirm_glance(&task.run).await {
+            if let Err(error) = shard.await_standby(&task.run).await {
                 return after_read(error.into());
             }
             let mut child = wanted.child;

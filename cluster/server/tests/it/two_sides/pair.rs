@@ -28,7 +28,14 @@ pub fn new_stores() -> [Store; 2] {
     [(); 2].map(|()| MemoryStore::new().store())
 }
 
-async fn connected_on([west, east]: [Store; 2]) -> (Cluster, Cluster) {
+async fn connected_on(stores: [Store; 2]) -> (Cluster, Cluster) {
+    connected_with(stores, |_| ()).await
+}
+
+pub async fn connected_with(
+    [west, east]: [Store; 2],
+    change: impl Fn(&mut NodeConfig),
+) -> (Cluster, Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let values = [
         ("history.workflowIdReuseMinimalInterval", "0s"),
@@ -41,6 +48,7 @@ async fn connected_on([west, east]: [Store; 2]) -> (Cluster, Cluster) {
     let change = |config: &mut NodeConfig| {
         config.redirection = RedirectionPolicy::Noop;
         config.dynamic = dynamic.clone();
+        change(config);
     };
     let west = start_configured_on("west", west, change).await;
     let east = start_configured_on("east", east, change).await;
