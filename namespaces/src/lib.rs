@@ -22,6 +22,7 @@ mod fences;
 pub mod limits;
 mod manager;
 mod message;
+mod moving;
 mod namespace;
 mod pause;
 mod receipts;
@@ -51,8 +52,9 @@ pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use namespaces_keys::{
     AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, Backup, CALLBACK_KEYS_KEY, DURABILITY_KEY, DatabasePair,
-    DurabilityRequest, KeyRequest, KeyRoles, PhaseRecord, Policy, RECONNECT_TIMEOUT_KEY,
-    REPLICATION_PAUSE_KEY, SHORTER_RETENTION_AFTER, SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
+    DurabilityRequest, KeyRequest, KeyRoles, MOVE_KEY, Move, MoveStage, PhaseRecord, Policy,
+    RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY, SHORTER_RETENTION_AFTER, SYNC_PHASE_KEY, Setting,
+    SyncPair, SyncPhase,
 };
 pub use pause::Pause;
 pub use receipts::Receipts;

@@ -105,6 +105,7 @@ enum Request<'a> {
     Update(&'a NamespaceName, Update),
     Deprecate(&'a NamespaceName),
     Delete(&'a NamespaceId, Duration),
+    DropReplica(&'a NamespaceId),
     Wiped(&'a NamespaceId),
     RememberDeletion(&'a Namespace),
     Filled(&'a NamespaceId, &'a ClusterName),
@@ -395,6 +396,7 @@ impl Manager {
                 let name = self.free_name(&before).await?;
                 rules::delete(&topology, &before, name, *delay, stamp).map(Write::Update)
             }
+            Request::DropReplica(id) => self.decide_drop(id, stamp).await,
             Request::TaskQueue(wanted, most) => {
                 let before = self.stored(&wanted.namespace.as_str().into()).await?;
                 rules::configure_task_queue(&before, wanted, *most, stamp).map(Write::Update)

@@ -28,6 +28,7 @@ pub use attributes::{add_search_attributes, remove_search_attributes};
 pub use authority::{Authority, ProtectedChange};
 pub use change::{Bounds, Change, Stamp};
 pub use copy::{NewCopy, advance_copy, register_copy};
+pub(crate) use delete::drop_replica;
 pub use delete::{delete, deleted_names, wiped};
 pub use directory::{
     OwnCluster, SHARDS_MAX, Topology, boot, check_directory, check_multiples, check_owner,
@@ -41,7 +42,7 @@ pub use register::{Registration, register};
 pub use replicated_deletion::ReplicatedDeletion;
 pub(crate) use replicated_deletion::{is_obsolete, merge_deletion, remember_deletions};
 pub use task_queue::{configure_task_queue, merge_task_queue, task_queues_for_temporal};
-pub use transition::{Activation, Expected, HANDOVER_MAX, Transition};
+pub use transition::{Activation, Expected, HANDOVER_MAX, NewPair, Transition};
 pub use update::{ALLOCATED, Update, deprecate, update};
 pub use version::{VERSION_MAX, next_version, same_cluster};
 pub use workflow_rule::{

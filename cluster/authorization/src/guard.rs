@@ -44,7 +44,7 @@ impl Authorization {
     ) -> Result<(), Status> {
         // Before any exception, because the services behind the guard read this extension.
         if let Some(peer) = parts.extensions.get_mut::<AuthenticatedPeer>()
-            && !is_issued_by(peer, self.0.options.cluster_issuer.as_ref())
+            && !is_issued_by(peer, Option::as_ref(&self.0.cluster_issuer.load()))
         {
             *peer = peer.as_client();
             *corrected = Some(peer.clone());

@@ -157,8 +157,9 @@ struct Inner {
     key_provider: Option<Arc<Issuer>>,
     key_deps: KeyDeps,
     options: Options,
-    /// They replace those of `options`.
+    /// These two replace those of `options`.
     certificates: ArcSwap<Vec<CertificateRule>>,
+    cluster_issuer: ArcSwap<Option<Regex>>,
     is_cluster: Box<dyn Fn(&AuthenticatedPeer) -> bool + Send + Sync>,
     watch: Arc<Watch>,
     external: Option<Arc<External>>,
@@ -199,6 +200,7 @@ impl Authorization {
             key_provider,
             key_deps,
             certificates: ArcSwap::default(),
+            cluster_issuer: ArcSwap::default(),
             options: options.clone(),
             is_cluster: Box::new(is_cluster),
             watch: Arc::new(Watch::new(deps.metrics, deps.audit)),
@@ -208,9 +210,10 @@ impl Authorization {
         authorization
     }
 
-    /// Replaces the issuers and the rules for certificates, also for the next call on each open
-    /// connection. Ignores the other options.
+    /// Replaces the issuers of tokens and of clusters, and the rules for certificates, also for the
+    /// next call on each open connection. Ignores the other options.
     pub async fn set_rules(&self, options: Options) {
+        (self.0.cluster_issuer).store(Arc::new(options.cluster_issuer));
         self.0.certificates.store(Arc::new(options.certificates));
         let started = options.issuers.into_iter().map(|it| self.start_issuer(it));
         let mut issuers = join_all(started).await;

@@ -70,6 +70,27 @@ Exit codes:
 
 Runbook: docs/runbooks/switchover.md";
 
+pub(crate) const MOVE: &str = "\
+Examples:
+  # List the steps, and what would break
+  meridian namespace move --namespace orders --from-pair pair --to-pair pair-2 --dry-run
+
+  # Move it, and undo that
+  meridian namespace move --namespace orders --from-pair pair --to-pair pair-2 --keep-for 3d
+  meridian namespace move --namespace orders --from-pair pair --to-pair pair-2 --back
+
+  # Between clusters that you have connected by hand
+  meridian namespace move --namespace orders --address west:7233 --to north,south
+
+Exit codes:
+  0  The namespace is protected in its new clusters, or the dry run found nothing to fix
+  1  A check or a request failed, or the move made no progress for --timeout
+  2  The switchover was rolled back three times; retry with a longer --max-pause
+  4  A cluster is still unreachable after --timeout
+  5  You have steps to do
+
+Guide: docs/guides/move-a-namespace.md";
+
 pub(crate) const BACKUP: &str = "\
 Examples:
   meridian namespace backup enable --namespace orders --to s3://backups/orders --retention 7d
@@ -343,6 +364,7 @@ mod tests {
     fn every_example_parses() {
         for help in [
             SWITCHOVER,
+            MOVE,
             EVACUATE,
             PLAN,
             FAILOVER,

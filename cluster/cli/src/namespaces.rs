@@ -75,6 +75,14 @@ pub enum NamespaceCommand {
     /// still running. Do not point it at the failed cluster.
     #[command(after_help = crate::help::FAILOVER)]
     Failover(failover::FailoverArgs),
+    /// Move a namespace to another pair, or to other clusters, while its workflows run.
+    ///
+    /// The command copies the namespace, verifies both new copies, and switches over to them in one
+    /// write pause. A synchronous namespace has a confirmed second copy throughout. The former
+    /// clusters stay replicas for --keep-for, so that --back can undo the move. Repeat the command
+    /// to continue after any interruption, and after that time to free their space.
+    #[command(after_help = crate::help::MOVE)]
+    Move(Box<crate::pair::MoveArgs>),
     /// Preview conflict resolution after a forced failover, before the clusters reconnect.
     ///
     /// Shows which events of the losing cluster will be kept, which will be reapplied to the
@@ -181,6 +189,7 @@ pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
         NamespaceCommand::MarkComplete(args) => mark_complete::run(args).await,
         NamespaceCommand::Switchover(args) => switchover::run(args).await,
         NamespaceCommand::Failover(args) => failover::run(args).await,
+        NamespaceCommand::Move(args) => crate::pair::move_namespace(*args).await,
         NamespaceCommand::Rejoin(args) => rejoin::run(args).await,
         NamespaceCommand::Backup(command) => backup::run(command).await,
         NamespaceCommand::Restore(args) => restore::run(args).await,

@@ -25,6 +25,8 @@ mod guard;
 mod helm_commands;
 mod init;
 mod kubernetes_args;
+mod moving;
+mod neighbours;
 mod observed;
 mod plan;
 mod render;
@@ -42,6 +44,8 @@ use std::process::ExitCode;
 use clap::Subcommand;
 
 use crate::help;
+pub use moving::MoveArgs;
+pub(crate) use moving::run as move_namespace;
 
 /// Commands that set up and maintain a pair.
 #[derive(Clone, Debug, Subcommand)]

@@ -81,6 +81,7 @@ pub fn is_failover_peer_call(service: &str, method: &str) -> bool {
             "CopyLedgerEntries",
             "GetDelivery",
             "GetStreams",
+            "MergeNamespace",
             "RequestSwitchover",
             "SurveyCluster",
         ]

@@ -1,7 +1,7 @@
 //! Tells which changes of a configuration file need a restart. A server and `meridian pair` must agree.
 
 /// No other key of the file has one of these names, but `namespaceDefaults.archival`, which is reloaded too.
-const RELOADED: [&str; 3] = ["certificates:", "issuers:", "archival:"];
+const RELOADED: [&str; 4] = ["certificates:", "clusterIssuer:", "issuers:", "archival:"];
 
 /// Returns the text without the keys that are reloaded.
 ///
@@ -40,7 +40,7 @@ mod tests {
             "\r\n  - a\r",
         ] {
             let text = format!(
-                "authorization:\n  certificates:{rules}\n  issuers:{rules}\n  audience: x\narchival:\n  a: b\nlog: y\n"
+                "authorization:\n  certificates:{rules}\n  issuers:{rules}\n  clusterIssuer: z\n  audience: x\narchival:\n  a: b\nlog: y\n"
             );
             assert_eq!(
                 without_reloaded_sections(&text),

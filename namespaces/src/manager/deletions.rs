@@ -1,6 +1,8 @@
 //! Applies other clusters' deletions, and keeps tombstones of deleted global namespaces.
 
-use proto_ids::{ClusterName, NamespaceName};
+use std::sync::Arc;
+
+use proto_ids::{ClusterName, NamespaceId, NamespaceName};
 use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use super::{Changed, Manager, Request, Write};
@@ -11,6 +13,23 @@ use crate::{
 };
 
 impl Manager {
+    /// Deletes this cluster's copy of a namespace, unless this cluster is one of its replicas.
+    pub async fn drop_replica(&self, id: &NamespaceId) -> Result<Arc<Namespace>, Refusal> {
+        let dropped = self.write(&Request::DropReplica(id)).await?;
+        dropped.namespace(&id.as_str().into())
+    }
+
+    pub(super) async fn decide_drop(
+        &self,
+        id: &NamespaceId,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let before = self.get_by_id(id).await?;
+        let name = self.free_name(&before).await?;
+        let change = rules::drop_replica(&self.0.clusters.current_name(), &before, name, stamp)?;
+        Ok(Write::update(Arc::unwrap_or_clone(before), change))
+    }
+
     /// The name of a namespace once it is deleted.
     pub(super) async fn free_name(&self, namespace: &Namespace) -> Result<NamespaceName, Refusal> {
         for name in rules::deleted_names(namespace) {

@@ -262,7 +262,8 @@ impl Request<'_> {
             // A copy is local until it is resumed.
             Self::CreateCopy(_) | Self::AdvanceCopy(..) => false,
             // No client sends these.
-            Self::Wiped(_)
+            Self::DropReplica(_)
+            | Self::Wiped(_)
             | Self::RememberDeletion(_)
             | Self::Filled(..)
             | Self::SettleEndpoint

@@ -10,6 +10,7 @@ use proto_replication::temporal::server::api::replication::v1::{
 
 use super::{Changed, Manager, Request, Write};
 use crate::{
+    DURABILITY_KEY,
     error::Refusal,
     rules::{self, Change, Merge, Stamp, endpoint, settings},
 };
@@ -155,7 +156,12 @@ impl Manager {
                             .fenced_versions
                             .contains(&before.failover_version.get())
                         && !namespace.is_fenced(before.failover_version);
+                    // Writes now wait for a standby that must not depend on the former active cluster.
+                    let has_new_standby = namespace.is_active_in(here)
+                        && before.data.get(DURABILITY_KEY) != namespace.data.get(DURABILITY_KEY)
+                        && namespace.confirming_standby().is_some();
                     keeps_fenced_changes
+                        || has_new_standby
                         || before.config_version.max(task.config_version) < namespace.config_version
                         || endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
                         || endpoint::is_key_owed(&before, &namespace, told)

@@ -6,12 +6,13 @@
 use std::fmt;
 
 use crate::{
-    AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, RECONNECT_TIMEOUT_KEY,
-    REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, error::Refusal, namespace::Namespace,
+    AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, CALLBACK_KEYS_KEY, DURABILITY_KEY, MOVE_KEY,
+    RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, error::Refusal,
+    namespace::Namespace,
 };
 
 /// The keys of a namespace's data that are not the tenant's.
-pub(crate) const PROTECTED_KEYS: [&str; 7] = [
+pub(crate) const PROTECTED_KEYS: [&str; 8] = [
     BACKUP_KEY,
     CALLBACK_KEYS_KEY,
     DURABILITY_KEY,
@@ -19,9 +20,16 @@ pub(crate) const PROTECTED_KEYS: [&str; 7] = [
     AUTOMATIC_FAILOVER_KEY,
     RECONNECT_TIMEOUT_KEY,
     REPLICATION_PAUSE_KEY,
+    MOVE_KEY,
 ];
 
-const LEVEL_6_KEYS: [&str; 3] = [BACKUP_KEY, CALLBACK_KEYS_KEY, RECONNECT_TIMEOUT_KEY];
+/// Those that release 0.5.0 does not know.
+const LATER_KEYS: [&str; 4] = [
+    BACKUP_KEY,
+    CALLBACK_KEYS_KEY,
+    RECONNECT_TIMEOUT_KEY,
+    MOVE_KEY,
+];
 
 /// On whose behalf a change is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +76,7 @@ impl Authority {
             (Self::Tenant { .. }, _) => false,
             // Such a port refuses the backup service too.
             (Self::Anonymous, change) => change != ProtectedChange::Key(BACKUP_KEY),
-            (Self::PeerWithoutBackups, ProtectedChange::Key(key)) => !LEVEL_6_KEYS.contains(&key),
+            (Self::PeerWithoutBackups, ProtectedChange::Key(key)) => !LATER_KEYS.contains(&key),
             (Self::PeerWithoutBackups, _) => true,
             // Its drills pause replication with this key. It would not honour the others.
             (Self::PeerWithoutSync, ProtectedChange::Key(key)) => key == REPLICATION_PAUSE_KEY,
@@ -194,6 +202,7 @@ mod tests {
                 SYNC_PHASE_KEY,
                 AUTOMATIC_FAILOVER_KEY,
                 RECONNECT_TIMEOUT_KEY,
+                MOVE_KEY,
             ] {
                 assert_eq!(set(key), TRUSTED, "{key} in {phase:?}");
             }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_ids::{NamespaceName, Timestamp};
+use proto_ids::{ClusterName, NamespaceName, Timestamp};
 use proto_messages::temporal::api::enums::v1::NamespaceState;
 
 use crate::{
@@ -74,6 +74,29 @@ pub fn delete(
         return Ok(deletion.announce(topology, after));
     }
     Ok(Change::of(Some(before), after))
+}
+
+/// Deletes this cluster's copy of a namespace that has continued without it. No other cluster learns
+/// of that, and the check is part of the write, so a repeated or late request can do no harm.
+pub(crate) fn drop_replica(
+    here: &ClusterName,
+    before: &Namespace,
+    name: NamespaceName,
+    stamp: Stamp,
+) -> Result<Option<Change>, Refusal> {
+    if before.is_deleted() {
+        return Ok(None);
+    }
+    if before.lives_in(here) || before.is_active_in(here) {
+        return Err(Refusal::Precondition(format!(
+            "cluster {here} is still a replica of namespace {}, so it keeps its copy",
+            before.name
+        )));
+    }
+    Ok(Some(Change {
+        namespace: mark_deleted(before, name, Duration::ZERO, stamp),
+        publish: None,
+    }))
 }
 
 /// Returns the namespace under its new name, closed to calls and due for removal.

@@ -52,6 +52,13 @@ pub(super) fn apply(
         let record = PhaseRecord::new(SyncPhase::Enforced, after.failover_version);
         after.data.extend(record.to_data());
     }
+    // A handover that replaces the pair relies on the standby having no guarantee until it ends.
+    if before.is_in_planned_handover() && !is_guaranteed(before) && is_guaranteed(after) {
+        return Err(Refusal::Precondition(format!(
+            "namespace {} is being switched over",
+            after.name
+        )));
+    }
     if value(before, REPLICATION_PAUSE_KEY) != value(after, REPLICATION_PAUSE_KEY) {
         return Err(Refusal::Precondition(format!(
             "cannot pause the replication of the synchronous namespace {}. {turn_off}",
@@ -65,6 +72,10 @@ pub(super) fn apply(
         ))),
         _ => Ok(()),
     }
+}
+
+fn is_guaranteed(namespace: &Namespace) -> bool {
+    (namespace.synchronous()).is_some_and(|sync| sync.phase == SyncPhase::Guaranteed)
 }
 
 /// Returns the standby that `wanted` means, or `None` for `async`.
@@ -181,6 +192,25 @@ mod tests {
         };
         apply(&"west".into(), Some(&before), &mut after).unwrap();
         assert_eq!(after.synchronous().unwrap().phase, SyncPhase::Enforced);
+    }
+
+    #[test]
+    fn the_guarantee_cannot_begin_during_a_handover() {
+        let paused = |phase| Namespace {
+            pause: crate::Pause::Handover {
+                until: Default::default(),
+            },
+            ..set(&guaranteed(), SYNC_PHASE_KEY, phase).unwrap()
+        };
+        assert!(set(&paused("enforced:0"), SYNC_PHASE_KEY, "guaranteed:0").is_err());
+        assert!(
+            set(
+                &paused("guaranteed:0"),
+                SYNC_PHASE_KEY,
+                "guaranteed:0:a:b:e"
+            )
+            .is_ok()
+        );
     }
 
     #[test]

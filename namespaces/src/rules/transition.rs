@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use namespaces_keys::{DURABILITY_KEY, DatabasePair, PhaseRecord, SyncPair, SyncPhase};
 use proto_ids::{ClusterName, FormatLevel, Timestamp};
 
 use crate::{
@@ -27,6 +28,20 @@ pub enum Transition {
     EndHandover,
     /// Makes this cluster the active one, which also ends a pause.
     Activate(ClusterName, Activation),
+    /// Ends this cluster's handover of a synchronous namespace, and gives the guarantee to two other
+    /// clusters in the same write.
+    ActivatePair(Box<NewPair>),
+}
+
+/// Two clusters that a comparison has found complete while writes were paused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewPair {
+    /// The cluster that becomes active.
+    pub active: ClusterName,
+    /// The cluster that confirms its writes.
+    pub standby: ClusterName,
+    /// The ids of their databases, as they were before the comparison.
+    pub databases: [String; 2],
 }
 
 /// What is known about the writes that a new active cluster has.
@@ -121,8 +136,41 @@ impl Transition {
                     Activation::Requested | Activation::Announced | Activation::InSync => {}
                 }
             }
+            Self::ActivatePair(pair) => {
+                pair.check(&topology.current, before)?;
+                failover::fail_over(topology, after, &pair.active, stamp)?;
+                pair.store(after);
+            }
         }
         Ok(())
+    }
+}
+
+impl NewPair {
+    /// The former standby must have lost its guarantee first. It could otherwise take over from
+    /// this cluster after the new pair has acknowledged writes.
+    fn check(&self, here: &ClusterName, before: &Namespace) -> Result<(), Refusal> {
+        let is_ready = before.is_in_planned_handover()
+            && before.is_active_in(here)
+            && before.lives_in(&self.standby)
+            && (before.synchronous()).is_some_and(|sync| sync.phase != SyncPhase::Guaranteed);
+        if is_ready {
+            return Ok(());
+        }
+        Err(Refusal::Precondition(format!(
+            "the clusters or the durability of namespace {} have changed during the switchover",
+            before.name
+        )))
+    }
+
+    fn store(&self, after: &mut Namespace) {
+        let pair = SyncPair::new(self.active.as_str(), self.standby.as_str());
+        let [one, other] = &self.databases;
+        let databases = DatabasePair::new(one, other);
+        let phase = PhaseRecord::guaranteed(after.failover_version, databases, None);
+        (after.data).insert(DURABILITY_KEY.to_owned(), pair.to_string());
+        after.data.extend(phase.to_data());
+        after.config_version += 1;
     }
 }
 

@@ -76,7 +76,10 @@ pub fn update(
     wanted.expected.check(before)?;
     wanted.transition.check(before)?;
     let mut after = before.clone();
-    let fails_over = matches!(wanted.transition, Transition::Activate(..));
+    let fails_over = matches!(
+        wanted.transition,
+        Transition::Activate(..) | Transition::ActivatePair(_)
+    );
     let promotes = wanted.promote && !before.is_global;
     describe(&mut after, &wanted, fails_over)?;
     if let Some(config) = wanted.config {
@@ -104,6 +107,7 @@ pub fn update(
     super::durability::apply(&topology.current, Some(before), &mut after)?;
     crate::reconnect_timeout::check(topology, Some(before), &after)?;
     crate::backup::check(topology, Some(before), &after)?;
+    crate::moving::check(Some(before), &after)?;
     if before.is_global && fails_over && differs(before, &after) {
         return Err(Refusal::invalid(
             "Cannot set active cluster to current cluster when other parameters are set.",

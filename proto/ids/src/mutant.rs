@@ -130,6 +130,8 @@ mutants! {
     StatusIgnoresStandby = "status-ignores-standby",
     /// A switchover changes the active cluster without waiting for replication to drain.
     DrainSkipped = "drain-skipped",
+    /// A switchover to another pair does not wait until the former standby has lost its guarantee.
+    StandbyNotDismissed = "standby-not-dismissed",
     /// A ledger is complete as soon as the old active cluster responds.
     LedgerCompleteEarly = "ledger-complete-early",
     /// A loss window starts at the last sample, although the standby is missing earlier tasks.

@@ -36,6 +36,8 @@ pub(crate) enum FailoverError {
     PlanExists(String),
     #[error("{0}")]
     PlanState(String),
+    #[error("{0}")]
+    KeepsCopy(String),
     #[error("cannot read this cluster's token: {0}")]
     Token(String),
     #[error(transparent)]
@@ -50,7 +52,7 @@ impl From<FailoverError> for Status {
         let text = error.to_string();
         match error {
             Invalid(_) | NotAReplica { .. } | KeyReused(_) => status::invalid_argument(text),
-            LocalNamespace(_) | AlreadyActive(..) | PlanState(_) => {
+            LocalNamespace(_) | AlreadyActive(..) | PlanState(_) | KeepsCopy(_) => {
                 status::failed_precondition(text)
             }
             OperationNotFound(_) | PlanNotFound(_) => Status::not_found(text),

@@ -35,6 +35,7 @@ mod plan;
 mod preflight;
 mod readiness;
 mod records;
+mod replicas;
 mod retention;
 mod routing;
 mod service;

@@ -7,6 +7,7 @@ mod admission;
 mod announce;
 pub(crate) mod arming;
 pub(crate) mod decision;
+mod delivery;
 mod executor;
 pub(crate) mod guarantee;
 pub(crate) mod handover;

@@ -70,7 +70,8 @@ struct Surveyed {
     call: (i64, i64),
 }
 
-/// Judges `only`, or else every namespace that this cluster has.
+/// Judges `only`, or else every namespace that this cluster has. The spare copies of a move are
+/// neither judged nor asked.
 pub(crate) async fn assess(
     deps: &FailoverDeps,
     only: Option<Arc<Namespace>>,
@@ -80,10 +81,12 @@ pub(crate) async fn assess(
     let id = only.as_ref().map(|n| n.id.to_string()).unwrap_or_default();
     let mut namespaces = only.map_or_else(|| deps.registry.all(), |one| vec![one]);
     namespaces.retain(|n| !n.is_deleted() && n.name.as_str() != SYSTEM_NAMESPACE);
-    namespaces.retain(|n| !n.is_replicated() || n.lives_in(&here));
+    namespaces.retain(|n| !n.is_replicated() || is_protected_by(n, &here));
     namespaces.sort_by(|a, b| a.name.cmp(&b.name));
     let replicated = namespaces.iter().filter(|n| n.is_replicated());
-    let mut clusters = Vec::from_iter(replicated.flat_map(|n| &n.clusters));
+    let mut clusters = Vec::from_iter(
+        replicated.flat_map(|n| n.clusters.iter().filter(|cluster| !n.is_spare_in(cluster))),
+    );
     clusters.sort_unstable();
     clusters.dedup();
     let calls = clusters
@@ -108,14 +111,19 @@ impl Assessment {
     }
 }
 
+fn is_protected_by(namespace: &Namespace, cluster: &ClusterName) -> bool {
+    namespace.lives_in(cluster) && !namespace.is_spare_in(cluster)
+}
+
 fn judge(deps: &FailoverDeps, namespace: Arc<Namespace>, surveyed: &[Surveyed]) -> Judged {
-    let is_own =
-        |cluster: &&Surveyed| namespace.is_replicated() && namespace.lives_in(&cluster.name);
+    let is_own = |cluster: &&Surveyed| {
+        namespace.is_replicated() && is_protected_by(&namespace, &cluster.name)
+    };
     let (active, standbys): (Vec<_>, Vec<_>) = (surveyed.iter().filter(is_own))
         .partition(|cluster| cluster.name == namespace.active_cluster);
     let mut verdicts = Vec::new();
     let mut is_guaranteed = false;
-    if let Some(active) = active.first() {
+    if let Some(active) = active.first().filter(|_| !standbys.is_empty()) {
         for standby in standbys {
             let source = active.observation(&namespace, &standby.name);
             let target = standby.observation(&namespace, &active.name);

@@ -27,6 +27,7 @@ use crate::{
     pair_record, peer, plan,
     preflight::{checks, facts, gather, stock_failover},
     readiness::{self, metrics::ReadinessMetrics, survey::Progress},
+    replicas,
     retention::{self, RetentionDeps},
     status::{WAIT_DEFAULT, WAIT_MAX},
     watermark::source,
@@ -377,6 +378,36 @@ impl FailoverService for Failovers {
         let actor = origin::actor(request.metadata(), request.extensions());
         let plan = Some(plan::control::update(&self.0, request.get_ref(), &actor).await?);
         Ok(Response::new(UpdatePlanResponse { plan }))
+    }
+
+    async fn drop_replica(
+        &self,
+        request: Request<DropReplicaRequest>,
+    ) -> Result<Response<DropReplicaResponse>, Status> {
+        let message = request.get_ref();
+        let namespace = self.namespace(&request, &message.namespace).await?;
+        if namespace.id.as_str() != message.namespace_id {
+            return Err(status::namespace_not_found(&message.namespace_id));
+        }
+        let actor = origin::actor(request.metadata(), request.extensions());
+        replicas::drop_copy(&self.0, &namespace, &actor).await?;
+        Ok(Response::new(DropReplicaResponse {}))
+    }
+
+    async fn merge_namespace(
+        &self,
+        request: Request<MergeNamespaceRequest>,
+    ) -> Result<Response<MergeNamespaceResponse>, Status> {
+        let message = request.get_ref();
+        let Some(record) = &message.namespace else {
+            return Err(status::invalid_argument("namespace is not set"));
+        };
+        self.shared_namespace(&request, &record.id, &message.cluster_name)
+            .await?;
+        let source = ClusterName::new(&message.cluster_name);
+        Ok(Response::new(
+            replicas::merge(&self.0, &source, record).await?,
+        ))
     }
 
     async fn get_streams(

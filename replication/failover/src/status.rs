@@ -25,6 +25,7 @@ use crate::{
 
 mod availability;
 mod backups;
+mod moves;
 mod pair;
 pub(crate) mod problems;
 mod protection;
@@ -149,6 +150,7 @@ pub(crate) async fn report(
                 .filter_map(|one| backups::problem(here.as_str(), one)),
         )
         .chain(deviations)
+        .chain(global.iter().filter_map(|it| moves::problem(&here, it)))
         .collect();
     GetStatusResponse {
         cluster: here.to_string(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster_core::TaskKind;
 use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader, Shard, ShardError};
-use namespaces::{Clusters, Namespace, Registry};
+use namespaces::{Clusters, MoveStage, Namespace, Registry};
 use proto_async_impl::async_impl;
 use proto_ids::{
     ClusterName, FailoverVersion, FormatLevel, ShardId, TaskId,
@@ -77,6 +77,16 @@ impl ShardSource {
     }
 }
 
+/// Whether a move has left this copy behind. The other clusters had all its writes by then, and would
+/// make a dead letter of a later task, such as the repeat of a deletion.
+fn is_left_over(namespace: &Namespace, here: &ClusterName) -> bool {
+    let is_verified = || {
+        matches!(namespace.unfinished_move().map(|it| it.stage),
+            Some(MoveStage::Freeing(verified)) if verified.iter().any(|it| it == here.as_str()))
+    };
+    !namespace.lives_in(here) && (namespace.is_deleted() || is_verified())
+}
+
 impl ShardSource {
     /// Whether a row's message can be made by now, or none is needed.
     pub(crate) async fn can_send(&self, row: &QueuedTask, cluster: &str) -> bool {
@@ -94,6 +104,9 @@ impl ShardSource {
         let Some(namespace) = namespace.filter(|n| n.lives_in(&cluster.into())) else {
             return Ok(None);
         };
+        if is_left_over(&namespace, &self.clusters.current_name()) {
+            return Ok(None);
+        }
         if self.held.must_hold(&namespace) {
             let held = Box::pin(self.held.put(self.shard.id(), row, cluster)).await;
             held.map_err(|e| SourceError::Unavailable(format!("cannot hold the task: {e}")))?;

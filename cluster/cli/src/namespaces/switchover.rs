@@ -172,6 +172,7 @@ async fn run_on_older_server(
         dry_run: request.dry_run,
         reason: request.reason,
         accept_unknown: request.accept_unknown,
+        new_standby: request.new_standby,
     };
     let response = server.replication().switchover(request).await;
     let mut progress = response.context(server.cannot(action))?.into_inner();

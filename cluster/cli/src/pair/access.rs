@@ -80,6 +80,12 @@ pub(super) fn check_kept(
             );
         }
     }
+    for name in before.neighbours.iter().flat_map(|it| &it.namespaces) {
+        ensure!(
+            after.shares(name),
+            "the clients and gateways of one pair would lose their access to {name} in the other. {REMEDY}"
+        );
+    }
     for old in &before.sites {
         let new = after.site(&old.name).map_or(old.ports, |it| it.ports);
         ensure!(

@@ -46,7 +46,7 @@ pub(super) async fn run(
     add_running_state(&mut description, &observed);
     description.check()?;
     let mut base = as_generated(&description);
-    for (path, new) in files::generate(&description, authorities)? {
+    for (path, new) in files::generate(&description, authorities, &[])? {
         let Some(found) = directory.read(&path)? else {
             continue;
         };
@@ -95,6 +95,7 @@ fn describe(directory: &Directory, authorities: &Authorities) -> anyhow::Result<
     let mut description = Description {
         clients: Vec::new(),
         issuers: Vec::new(),
+        neighbours: Vec::new(),
         witness_port: None,
         gateway_ports: Default::default(),
         failover_version_increment: number(

@@ -20,6 +20,7 @@ use super::{
     files::{self, PROFILES},
     guard::{Departure, Edit},
     helm_commands::{HelmCommands, run_lines},
+    neighbours,
     observed::Observed,
     plan,
     renumber::{self, Rebuild},
@@ -67,6 +68,10 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
     }
     let before = directory.applied()?;
     let (description, text) = directory.description()?;
+    if args.supersede {
+        directory.state.neighbours.clear();
+    }
+    let others = neighbours::read(&description, &mut directory)?;
     for site in &args.keeps_data {
         ensure!(
             description.site(site).is_some(),
@@ -97,7 +102,7 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
     directory.state.description = text;
     report
         .files
-        .extend(directory.update(files::generate(&description, &authorities)?)?);
+        .extend(directory.update(files::generate(&description, &authorities, &others)?)?);
 
     let convergence = Convergence {
         sites: Sites::new(&description, &directory.root, operator),
@@ -114,6 +119,7 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
         return Err(error);
     }
     report.steps.extend(unobservable);
+    (report.steps).extend(neighbours::outstanding(&description, &directory, operator).await?);
     if authorities.phase() != Phase::Settled {
         let text = format!(
             "the CAs are being replaced; for the next step, run: {}",
@@ -177,6 +183,7 @@ async fn admit(
     let departure = edit.departure()?;
     edit.check_dropped_links(observed)?;
     edit.check_backup_storage(observed)?;
+    neighbours::check_edit(before, after, observed)?;
     access::check_names(after, observed)?;
     if !args.remove_access {
         access::check_kept(before, after, observed)?;

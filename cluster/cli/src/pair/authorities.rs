@@ -64,6 +64,7 @@ pub(super) struct Credentials {
 }
 
 /// The trusted generations of one CA. Certificates and revocation lists are in PEM.
+#[derive(Clone)]
 pub(super) struct Trust {
     pub certificates: String,
     pub revoked: String,
@@ -111,6 +112,14 @@ impl Authorities {
             );
         }
         Ok(authorities)
+    }
+
+    /// For [`Self::trust`], which needs no key.
+    pub(super) fn without_keys(root: &Path) -> Self {
+        Self {
+            root: root.to_owned(),
+            operator: Operator::default(),
+        }
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -270,6 +279,19 @@ impl Authorities {
             // Without the anchor, a subject that begins like another would match only that one.
             _ => format!("({})$", patterns.join("|")),
         })
+    }
+}
+
+impl Trust {
+    /// Also trusts another CA. Two pairs can have the same one from their company.
+    pub(super) fn add(&mut self, other: &Self) {
+        if !self.certificates.contains(&other.certificates) {
+            self.certificates += &other.certificates;
+            self.subject_pattern = format!("({}|{})$", self.subject_pattern, other.subject_pattern);
+        }
+        if !self.revoked.contains(&other.revoked) {
+            self.revoked += &other.revoked;
+        }
     }
 }
 

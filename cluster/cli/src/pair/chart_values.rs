@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{
     description::{Backups, Description, Kubernetes, Site},
-    render::{self, Values},
+    render::Values,
 };
 
 const SITE: &str = include_str!("templates/values.yaml");
@@ -78,8 +78,8 @@ pub(super) fn of_witness(description: &Description, kubernetes: &Kubernetes, hos
     of_release(kubernetes, values, WITNESS)
 }
 
-pub(super) fn of_gateways(description: &Description, kubernetes: &Kubernetes) -> String {
-    let values = Values::default().with("frontends", json!(render::frontends(description)));
+pub(super) fn of_gateways(frontends: &[String], kubernetes: &Kubernetes) -> String {
+    let values = Values::default().with("frontends", json!(frontends));
     of_release(kubernetes, values, GATEWAYS)
 }
 

@@ -10,7 +10,9 @@ use super::{
     action::{Action, Change},
     description::{Description, Namespace, Protection},
     directory::Directory,
-    generation, plan,
+    generation,
+    observed::Observed,
+    plan,
     report::{DirectoryArgs, PairNamespace, PairReport},
     sites::Sites,
     steps::{Step, Steps},
@@ -129,19 +131,20 @@ impl Convergence<'_> {
         if !migration.is_empty() || !actions.is_empty() {
             return Ok(Round::Stopped(migration, actions));
         }
-        let has_gateway = observed.gateways().any(|it| it.is_connected);
-        limited(self.judge(has_gateway)).await
+        limited(self.judge(&observed)).await
     }
 
     /// Takes the worse of the sites' verdicts for each described namespace.
-    async fn judge(&self, has_gateway: bool) -> anyhow::Result<Round> {
+    async fn judge(&self, observed: &Observed) -> anyhow::Result<Round> {
         let description = self.sites.description;
+        let has_gateway = observed.gateways().any(|it| it.is_connected);
         let mut reports = Vec::new();
         for site in &description.sites {
             reports.push((&site.name, self.sites.status(&site.name).await?));
         }
         let mut verdicts = Vec::new();
-        for namespace in &description.namespaces {
+        let described = description.namespaces.iter();
+        for namespace in described.filter(|it| plan::is_judged(description, observed, &it.name)) {
             let mut statuses = Vec::new();
             for (site, report) in &reports {
                 // A site that has not received the change would vouch for the old protection.
@@ -166,7 +169,10 @@ impl Convergence<'_> {
         }
         // These are the problems that an edit can cause, and that only the hosts can find.
         let is_relevant = |problem: &wire::Problem| match problem.kind() {
-            ProblemKind::Backup | ProblemKind::TokenIssuer | ProblemKind::Description => true,
+            ProblemKind::Backup
+            | ProblemKind::TokenIssuer
+            | ProblemKind::Description
+            | ProblemKind::Move => true,
             ProblemKind::Gateway => has_gateway,
             _ => false,
         };

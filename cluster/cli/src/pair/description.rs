@@ -16,8 +16,10 @@ mod backups;
 mod check;
 mod clients;
 mod database;
+pub(super) mod edit;
 mod issuers;
 mod kubernetes;
+mod neighbours;
 mod ports;
 mod text;
 
@@ -27,6 +29,7 @@ pub(super) use clients::Client;
 pub(super) use database::Database;
 pub(super) use issuers::Issuer;
 pub(super) use kubernetes::{DEFAULT_CHART, Kubernetes, Release};
+pub(super) use neighbours::Neighbour;
 pub(super) use ports::{GatewayPorts, SitePorts};
 
 pub(super) const FILE: &str = "pair.toml";
@@ -61,6 +64,8 @@ pub(super) struct Description {
     /// One or two. The first is the master cluster.
     #[serde(rename = "site")]
     pub sites: Vec<Site>,
+    #[serde(default, rename = "neighbour")]
+    pub neighbours: Vec<Neighbour>,
     pub backups: Option<Backups>,
     pub temporal: Option<Temporal>,
 }

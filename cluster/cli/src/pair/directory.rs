@@ -20,20 +20,21 @@ use super::{
     disk,
     files::Files,
     generation::Generations,
+    neighbours::NeighbourVersion,
     observed::Observed,
 };
 
 const STATE: &str = "state.json";
 const DRY_RUN: &str = ".dry-run";
 
-/// Holds the directory's lock.
+/// Holds the directory's lock, unless it is only read.
 pub(super) struct Directory {
     /// Where files are read and written. For a dry run, that is a copy.
     pub root: PathBuf,
     /// The directory that the operator has named.
     pub named: PathBuf,
     pub state: State,
-    _lock: File,
+    lock: Option<File>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -48,6 +49,9 @@ pub(super) struct State {
     /// Empty until a cluster has responded to release 0.7.0 or later.
     #[serde(default)]
     pub generations: Generations,
+    /// What `generated` has from each neighbour, by its `directory`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub neighbours: BTreeMap<PathBuf, NeighbourVersion>,
     /// The writes in progress. `None` deletes the file.
     unfinished: BTreeMap<String, Option<String>>,
 }
@@ -73,6 +77,16 @@ impl Directory {
         directory.load()
     }
 
+    /// Opens another pair's directory for reading, while its own commands may run.
+    pub(super) fn of_neighbour(path: &Path) -> anyhow::Result<Self> {
+        Ok(Self {
+            root: path.to_owned(),
+            named: path.to_owned(),
+            state: serde_json::from_str(&disk::read(&path.join(STATE))?)?,
+            lock: None,
+        })
+    }
+
     fn lock(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let lock = File::open(path).with_context(|| {
@@ -90,7 +104,7 @@ impl Directory {
             root: path.to_owned(),
             named: path.to_owned(),
             state: State::default(),
-            _lock: lock,
+            lock: Some(lock),
         })
     }
 
@@ -169,6 +183,24 @@ impl Directory {
         let change = FileChange::new(description::FILE, None, Some(&text));
         self.commit([(description::FILE.to_owned(), Some(text))].into())?;
         Ok(change)
+    }
+
+    /// Replaces an applied `pair.toml`. Both texts change together, so the edit counts as applied.
+    pub(super) fn replace_description(
+        &mut self,
+        text: String,
+    ) -> anyhow::Result<Option<FileChange>> {
+        if text == self.state.description {
+            return Ok(None);
+        }
+        let change = FileChange::new(
+            description::FILE,
+            Some(&self.state.description),
+            Some(&text),
+        );
+        self.state.description.clone_from(&text);
+        self.commit([(description::FILE.to_owned(), Some(text))].into())?;
+        Ok(Some(change))
     }
 
     /// Replaces the generated files, and stores the state. After a conflict it replaces none.
@@ -276,8 +308,10 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        // If this fails, the next command removes the copy.
-        let _ = disk::remove(&self.named.join(DRY_RUN));
+        if self.lock.is_some() {
+            // If this fails, the next command removes the copy.
+            let _ = disk::remove(&self.named.join(DRY_RUN));
+        }
     }
 }
 

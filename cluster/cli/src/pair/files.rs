@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use super::{
     authorities::{Authorities, CLIENTS, CLUSTERS, Credentials, GATEWAY, Holder, Trust, WITNESS},
     chart_values,
-    description::{Description, Issuer, Site, Temporal},
+    description::{Client, Description, Issuer, Site, Temporal},
     disk,
+    neighbours::NeighbourPair,
     render::{self, SETTINGS_HEADER, Values},
 };
 use crate::certificates::OPERATOR;
@@ -19,6 +20,7 @@ const CLIENT_RULE: &str =
     r#"- { name: "CN=@client@", issuer: "@client_ca@", permissions: [@permissions@] }"#;
 const GATEWAY_RULE: &str =
     r#"- { name: "CN=gateway", issuer: "@cluster_ca@", permissions: ["temporal-system:gateway"] }"#;
+const NEIGHBOUR_RULE: &str = r#"- { name: "CN=@name@", issuer: "@cluster_ca@", peer: true, permissions: ["temporal-system:write"] }"#;
 const PROFILE: &str = include_str!("templates/profile.toml");
 const TEMPORAL_KEYS: &str = include_str!("templates/temporal.yaml");
 
@@ -33,8 +35,16 @@ pub(super) type Files = BTreeMap<String, String>;
 struct Generator<'a> {
     description: &'a Description,
     authorities: &'a Authorities,
+    neighbours: &'a [NeighbourPair],
+    /// These two are the pair's own CAs.
     clusters: Trust,
     clients: Trust,
+    /// Those of the clusters with which the sites replicate.
+    peers: Trust,
+    /// Those of all other callers of the sites.
+    callers: Trust,
+    /// Those of the clusters that the gateways call.
+    destinations: Trust,
     files: Files,
 }
 
@@ -42,6 +52,7 @@ struct Generator<'a> {
 pub(super) fn generate(
     description: &Description,
     authorities: &Authorities,
+    neighbours: &[NeighbourPair],
 ) -> anyhow::Result<Files> {
     let operator = authorities.credentials(&Holder::operator())?;
     let mut clients = Vec::new();
@@ -49,13 +60,7 @@ pub(super) fn generate(
         let own = authorities.credentials(&Holder::client(&client.name))?;
         clients.push((client.folder(), own));
     }
-    let mut generator = Generator {
-        description,
-        authorities,
-        clusters: authorities.trust(CLUSTERS)?,
-        clients: authorities.trust(CLIENTS)?,
-        files: Files::new(),
-    };
+    let mut generator = Generator::new(description, authorities, neighbours)?;
     generator.add_credentials(OPERATOR, &operator);
     for (folder, own) in &clients {
         generator.add_credentials(folder, own);
@@ -80,13 +85,43 @@ pub(super) fn generate(
     Ok(generator.files)
 }
 
-impl Generator<'_> {
+impl<'a> Generator<'a> {
+    fn new(
+        description: &'a Description,
+        authorities: &'a Authorities,
+        neighbours: &'a [NeighbourPair],
+    ) -> anyhow::Result<Self> {
+        let (clusters, clients) = (authorities.trust(CLUSTERS)?, authorities.trust(CLIENTS)?);
+        let mut generator = Self {
+            description,
+            authorities,
+            neighbours,
+            peers: clusters.clone(),
+            callers: clients.clone(),
+            destinations: clusters.clone(),
+            clusters,
+            clients,
+            files: Files::new(),
+        };
+        for neighbour in neighbours {
+            generator.destinations.add(&neighbour.clusters);
+            generator.callers.add(&neighbour.clients);
+            if neighbour.entry.connected {
+                generator.peers.add(&neighbour.clusters);
+            } else {
+                // It has issued the certificate of the neighbour's gateways.
+                generator.callers.add(&neighbour.clusters);
+            }
+        }
+        Ok(generator)
+    }
+
     fn add_server(&mut self, site: &Site, own: &Credentials) {
         let name = &site.name;
         self.add_credentials(name, own);
+        self.add_trust(name, &self.peers.clone());
         self.add(name, "client-cas.pem", self.both_cas());
-        self.add(name, "ca.crl", self.clusters.revoked.clone());
-        self.add(name, "clients.crl", self.clients.revoked.clone());
+        self.add(name, "clients.crl", self.callers.revoked.clone());
         self.add(name, "meridian.yaml", self.values(site).fill(SERVER));
         let settings = render::settings(self.description).join("\n");
         self.add(
@@ -101,11 +136,11 @@ impl Generator<'_> {
         let holder = Holder::internode(site);
         let internode = self.authorities.credentials(&holder)?;
         let internode_ca = self.authorities.trust(&holder.ca)?.certificates;
-        let both_lists = format!("{}{}", self.clusters.revoked, self.clients.revoked);
+        let both_lists = format!("{}{}", self.peers.revoked, self.callers.revoked);
         let name = |group: &str| format!("{}-{group}-tls", site.name);
         let mut items = vec![
             secret(&name("frontend"), own, &self.both_cas(), Some(&both_lists)),
-            self.cluster_secret(&name("peer"), own),
+            cluster_secret(&name("peer"), own, &self.peers),
             secret(&name("internode"), &internode, &internode_ca, None),
         ];
         if let Some(holder) = Holder::gateway(self.description) {
@@ -130,16 +165,14 @@ impl Generator<'_> {
         self.add(folder, "values.yaml", values);
     }
 
-    /// Returns a secret for the calls between clusters, gateways and the witness.
-    fn cluster_secret(&self, name: &str, own: &Credentials) -> Value {
-        let trust = &self.clusters;
-        secret(name, own, &trust.certificates, Some(&trust.revoked))
-    }
-
     fn gateway_secrets(&self, prefix: &str, own: &Credentials) -> [Value; 2] {
         [
             secret(&format!("{prefix}gateway-tls"), own, &self.both_cas(), None),
-            self.cluster_secret(&format!("{prefix}gateway-cluster-tls"), own),
+            cluster_secret(
+                &format!("{prefix}gateway-cluster-tls"),
+                own,
+                &self.destinations,
+            ),
         ]
     }
 
@@ -156,7 +189,7 @@ impl Generator<'_> {
         };
         match &description.kubernetes {
             Some(kubernetes) if kubernetes.releases.contains_key(WITNESS) => {
-                let secrets = vec![self.cluster_secret("witness-tls", &own)];
+                let secrets = vec![cluster_secret("witness-tls", &own, &self.clusters)];
                 let values = chart_values::of_witness(description, kubernetes, host);
                 self.add_chart_inputs(WITNESS, secrets, values);
             }
@@ -175,13 +208,16 @@ impl Generator<'_> {
             && kubernetes.releases.contains_key(GATEWAY)
         {
             let secrets = self.gateway_secrets("", &self.authorities.credentials(&holder)?);
-            let values = chart_values::of_gateways(description, kubernetes);
+            let values = chart_values::of_gateways(&self.frontends(), kubernetes);
             self.add_chart_inputs(GATEWAY, secrets.into(), values);
         } else if !description.helm {
             self.add_credentials(GATEWAY, &self.authorities.credentials(&holder)?);
             self.add(GATEWAY, "client-cas.pem", self.both_cas());
-            self.add(GATEWAY, "ca.crl", self.clusters.revoked.clone());
-            self.add_service(GATEWAY, render::gateway_script(self.description));
+            self.add_trust(GATEWAY, &self.destinations.clone());
+            self.add_service(
+                GATEWAY,
+                render::gateway_script(description, &self.frontends()),
+            );
         }
         Ok(())
     }
@@ -236,6 +272,12 @@ impl Generator<'_> {
         self.add(folder, &format!("{name}.key"), own.key.clone());
     }
 
+    /// Replaces the CAs with which the holder verifies the clusters that it calls.
+    fn add_trust(&mut self, folder: &str, trust: &Trust) {
+        self.add(folder, "ca.pem", trust.certificates.clone());
+        self.add(folder, "ca.crl", trust.revoked.clone());
+    }
+
     fn add_service(&mut self, folder: &str, script: String) {
         self.add(folder, "start.sh", script);
         self.add(
@@ -250,35 +292,73 @@ impl Generator<'_> {
     }
 
     fn both_cas(&self) -> String {
-        format!(
-            "{}{}",
-            self.clusters.certificates, self.clients.certificates
-        )
+        format!("{}{}", self.peers.certificates, self.callers.certificates)
+    }
+
+    /// The pair's own come first, because a gateway prefers their namespaces to others of the same name.
+    fn frontends(&self) -> Vec<String> {
+        let others = self.neighbours.iter().flat_map(|it| &it.description.sites);
+        self.description
+            .sites
+            .iter()
+            .chain(others)
+            .map(Site::frontend)
+            .collect()
     }
 
     fn values(&self, site: &Site) -> Values {
         let mut values = Values::of_site(self.description, site)
             .with("cluster_ca", &self.clusters.subject_pattern)
-            .with("client_ca", &self.clients.subject_pattern);
-        let rules = self.description.all_clients().into_iter().map(|client| {
-            let values = (values.clone().with("client", &client.name))
-                .with("permissions", client.permissions());
-            values.fill(CLIENT_RULE)
-        });
-        let rules = String::from_iter(rules);
+            .with("peer_cas", &self.peers.subject_pattern)
+            .with("frontends", json!(self.frontends()));
+        let mut rules = client_rules(&self.description.all_clients(), &self.clients);
+        rules.extend(self.neighbours.iter().map(neighbour_rules));
         values = values.with("client_rules", rules.trim_end());
         if self.description.gateway.is_some() {
             let rule = values.fill(GATEWAY_RULE);
             values = values.with("gateway_rule", rule);
         }
-        if !self.description.issuers.is_empty() {
-            let items = Vec::from_iter(self.description.issuers.iter().map(Issuer::to_yaml));
+        let mut issuers = self.description.issuers.clone();
+        for neighbour in self.neighbours {
+            neighbour.add_issuers_to(&mut issuers);
+        }
+        if !issuers.is_empty() {
+            let items = Vec::from_iter(issuers.iter().map(Issuer::to_yaml));
             let list = format!("issuers:\n{}", items.join("\n")).replace('\n', "\n  ");
             values = values.with("issuers", list);
         }
         let authorization = values.fill(AUTHORIZATION);
         values.with("authorization", authorization)
     }
+}
+
+fn client_rules(clients: &[Client], ca: &Trust) -> String {
+    let rules = clients.iter().map(|client| {
+        Values::default()
+            .with("client", &client.name)
+            .with("client_ca", &ca.subject_pattern)
+            .with("permissions", client.permissions())
+            .fill(CLIENT_RULE)
+    });
+    rules.collect()
+}
+
+/// The neighbour's operator gets no rule, so each pair stays under its own control.
+fn neighbour_rules(neighbour: &NeighbourPair) -> String {
+    let values = Values::default().with("cluster_ca", &neighbour.clusters.subject_pattern);
+    let mut rules = client_rules(&neighbour.clients(), &neighbour.clients);
+    if neighbour.description.gateway.is_some() {
+        rules += &values.fill(GATEWAY_RULE);
+    }
+    for site in (neighbour.description.sites.iter()).filter(|_| neighbour.entry.connected) {
+        rules += &values.clone().with("name", &site.name).fill(NEIGHBOUR_RULE);
+    }
+    rules
+}
+
+/// Returns a secret for the calls between clusters, gateways and the witness.
+fn cluster_secret(name: &str, own: &Credentials, trust: &Trust) -> Value {
+    secret(name, own, &trust.certificates, Some(&trust.revoked))
 }
 
 fn secret(name: &str, holder: &Credentials, ca: &str, revoked: Option<&str>) -> Value {

@@ -24,7 +24,7 @@ use crate::output;
 pub(super) struct Generations(Vec<Generation>);
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Generation {
+pub(super) struct Generation {
     number: i64,
     digest: String,
 }
@@ -52,6 +52,14 @@ impl Generations {
             record.actor,
             output::moment(record.time.as_ref()).unwrap_or_default()
         )
+    }
+
+    pub(super) fn latest(&self) -> Option<&Generation> {
+        self.0.last()
+    }
+
+    pub(super) fn contains(&self, generation: &Generation) -> bool {
+        self.0.contains(generation)
     }
 
     /// Accepts the clusters' generations as earlier ones of this directory.
@@ -136,10 +144,10 @@ pub(super) async fn publish(
 
 fn namespaces(description: &Description, observed: &Observed) -> Vec<DescribedNamespace> {
     let described = description.namespaces.iter().map(|namespace| {
-        let protection = if plan::awaits_migration(description, observed, &namespace.name) {
-            Protection::Unspecified
-        } else {
+        let protection = if plan::is_judged(description, observed, &namespace.name) {
             expected(description, namespace)
+        } else {
+            Protection::Unspecified
         };
         DescribedNamespace {
             name: namespace.name.clone(),

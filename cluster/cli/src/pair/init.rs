@@ -164,6 +164,7 @@ fn describe(args: &InitArgs) -> anyhow::Result<Description> {
     let description = Description {
         clients: Vec::new(),
         issuers: Vec::new(),
+        neighbours: Vec::new(),
         witness_port: None,
         gateway_ports: Default::default(),
         failover_version_increment: FAILOVER_VERSION_INCREMENT,
@@ -211,7 +212,7 @@ fn fill(dir: &Path, description: &Description, company: &CompanyCas) -> anyhow::
     let mut directory = Directory::open(dir)?;
     let authorities = Authorities::create(dir, Operator::default(), company)?;
     let mut written = vec![directory.describe(description)?];
-    written.extend(directory.update(files::generate(description, &authorities)?)?);
+    written.extend(directory.update(files::generate(description, &authorities, &[])?)?);
     Ok(PairFiles {
         directory: dir.display().to_string(),
         files: written.into_iter().map(|file| file.path).collect(),

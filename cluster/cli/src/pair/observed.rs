@@ -6,7 +6,7 @@ use std::{
 };
 
 use certs::Served;
-use namespaces_keys::{Backup, Setting};
+use namespaces_keys::{Backup, Move, Setting};
 use proto_failover::meridian::failover::v1::{GatewayStatus, HostFiles, PairRecord};
 use proto_messages::temporal::server::api::persistence::v1::ClusterMetadata;
 
@@ -53,6 +53,7 @@ pub(super) struct Replica {
     pub automatic: Setting,
     pub retention: Duration,
     pub backup: Option<Backup>,
+    pub unfinished_move: Option<Move>,
 }
 
 impl Observed {

@@ -31,7 +31,7 @@ pub(super) fn actions(
     let mut actions = connections(description, observed);
     let mut managed = Vec::new();
     for wanted in &description.namespaces {
-        if !awaits_migration(description, observed, &wanted.name) {
+        if is_managed(description, observed, &wanted.name) {
             managed.push((
                 wanted,
                 replicate(description, observed, wanted, &mut actions),
@@ -64,6 +64,26 @@ pub(super) fn actions(
         actions.extend(changes.map(|change| change.at(&namespace.active)));
     }
     Ok(actions)
+}
+
+/// Whether this pair alone decides the namespace's clusters and protection. It never registers one
+/// that may be in a neighbour.
+fn is_managed(description: &Description, observed: &Observed, name: &str) -> bool {
+    let is_here = match observed.namespace(name) {
+        Some(namespace) => namespace.unfinished_move.is_none(),
+        None => !description.shares(name),
+    };
+    is_here && !awaits_migration(description, observed, name)
+}
+
+/// Whether the namespace should have the described protection here, even if it is moving.
+pub(super) fn is_judged(description: &Description, observed: &Observed, name: &str) -> bool {
+    match observed.namespace(name) {
+        Some(namespace) if namespace.unfinished_move.is_some() => {
+            description.site(&namespace.active).is_some()
+        }
+        _ => is_managed(description, observed, name),
+    }
 }
 
 /// Whether the namespace has not left Temporal yet, or must stay able to move back.

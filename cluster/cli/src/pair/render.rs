@@ -30,7 +30,6 @@ impl Values {
             .with("version", site.initial_failover_version)
             .with("increment", description.failover_version_increment)
             .with("namespace", description.first_namespace())
-            .with("frontends", json!(frontends(description)))
             .with("shards", site.shards)
             .with("sql", datastore(description, &site.database))
             .with("settings", settings(description).join(", "))
@@ -266,7 +265,7 @@ pub(super) fn witness_script(description: &Description) -> String {
     Values::default().with("command", command).fill(SCRIPT)
 }
 
-pub(super) fn gateway_script(description: &Description) -> String {
+pub(super) fn gateway_script(description: &Description, frontends: &[String]) -> String {
     let GatewayPorts {
         grpc,
         http,
@@ -277,13 +276,9 @@ pub(super) fn gateway_script(description: &Description) -> String {
   --listen 0.0.0.0:{grpc} --http-listen 0.0.0.0:{http} --metrics-listen 0.0.0.0:{metrics} \
   --tls-cert gateway.pem --tls-key gateway.key --client-ca client-cas.pem \
   --cluster-cert gateway.pem --cluster-key gateway.key --cluster-ca ca.pem --cluster-crl ca.crl",
-        frontends(description).join(",")
+        frontends.join(",")
     );
     Values::default().with("command", command).fill(SCRIPT)
-}
-
-pub(super) fn frontends(description: &Description) -> Vec<String> {
-    description.sites.iter().map(Site::frontend).collect()
 }
 
 /// Returns the systemd unit that runs a folder's `start.sh`.

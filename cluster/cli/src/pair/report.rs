@@ -15,7 +15,7 @@ use super::{
 use crate::{Format, REFUSED, UNCONFIRMED, certificates::Operator, output};
 
 /// Enough for a host to start, or to reload a file that was copied just before the command.
-const HOSTS_WAIT: Duration = Duration::from_secs(60);
+pub(super) const HOSTS_WAIT: Duration = Duration::from_secs(60);
 
 /// The options of the commands that change a pair's directory.
 #[derive(Clone, Debug, Args)]

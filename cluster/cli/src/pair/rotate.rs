@@ -15,7 +15,7 @@ use super::{
     company_ca::CompanyCas,
     description::Description,
     directory::Directory,
-    files, generation,
+    files, generation, neighbours,
     report::{DirectoryArgs, PairReport},
     sites::Sites,
     steps::{Step, Steps},
@@ -106,7 +106,8 @@ pub(super) async fn run(args: RotateArgs) -> anyhow::Result<ExitCode> {
     );
     let observed = sites.observe().await;
     generation::publish(&mut rotation.directory, &sites, &observed).await?;
-    let steps = rotation.steps()?.outstanding(&observed);
+    let mut steps = rotation.steps()?.outstanding(&observed);
+    steps.extend(rotation.steps_for_neighbours().await?);
     rotation.conclude(steps, args.revoke.as_deref())
 }
 
@@ -139,7 +140,8 @@ impl<'a> Rotation<'a> {
     }
 
     fn write_files(&mut self) -> anyhow::Result<()> {
-        let generated = files::generate(&self.description, &self.authorities)?;
+        let others = neighbours::read(&self.description, &mut self.directory)?;
+        let generated = files::generate(&self.description, &self.authorities, &others)?;
         self.report.files.extend(self.directory.update(generated)?);
         Ok(())
     }
@@ -151,11 +153,16 @@ impl<'a> Rotation<'a> {
             let (finder, observed) = (self.steps()?, self.sites().observe().await);
             let mut steps = finder.outstanding(&observed);
             steps.extend(finder.for_vanished_gateways(&observed));
+            steps.extend(self.steps_for_neighbours().await?);
             if steps.is_empty() || waiting.has_lasted(self.args.wait_for_steps(&self.report)) {
                 return Ok(steps);
             }
             waiting.pause(steps.iter().map(Step::to_string)).await;
         }
+    }
+
+    async fn steps_for_neighbours(&self) -> anyhow::Result<Vec<Step>> {
+        neighbours::outstanding(&self.description, &self.directory, &self.args.operator).await
     }
 
     fn conclude(mut self, mut steps: Vec<Step>, revoked: Option<&str>) -> anyhow::Result<ExitCode> {

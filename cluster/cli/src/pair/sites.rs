@@ -11,7 +11,7 @@ use certs::{Served, ServerVerifier, Source, Store};
 use cluster_cli_connection::{TlsFiles, Unreachable};
 use cluster_runtime::helm_values::DIGEST_HEADER;
 use futures::future::join_all;
-use namespaces_keys::{BackupSetting, Setting, SyncPair};
+use namespaces_keys::{BackupSetting, Move, Setting, SyncPair};
 use proto_failover::meridian::failover::v1::{
     GetStatusRequest, GetStatusResponse, ListHostFilesRequest,
 };
@@ -25,7 +25,7 @@ use tonic::Code;
 
 use super::{
     authorities::WITNESS,
-    description::{Description, host_of},
+    description::{Description, Site, host_of},
     observed::{Cluster, Observed, Replica},
     waiting::limited,
 };
@@ -60,10 +60,14 @@ impl<'a> Sites<'a> {
             .description
             .site(name)
             .with_context(|| format!("{name} is not a site of this pair"))?;
-        self.connect_as(OPERATOR, &site.frontend()).await
+        self.operator_args(site).connect().await
     }
 
-    async fn connect_as(&self, holder: &str, address: &str) -> anyhow::Result<Server> {
+    pub(super) fn operator_args(&self, site: &Site) -> ConnectArgs {
+        self.args_of(OPERATOR, &site.frontend())
+    }
+
+    fn args_of(&self, holder: &str, address: &str) -> ConnectArgs {
         let [ca, certificate, key] = self.credential_files(holder).map(Some);
         let mut args = ConnectArgs::direct(
             address,
@@ -76,7 +80,7 @@ impl<'a> Sites<'a> {
         );
         args.reason.clone_from(&self.operator.reason);
         args.identity = self.operator.identity.clone().unwrap_or_default();
-        args.connect().await
+        args
     }
 
     pub(super) async fn observe(&self) -> Observed {
@@ -215,7 +219,7 @@ impl<'a> Sites<'a> {
     /// The witness does not trust the operator's CA. It accepts a connection with its own certificate,
     /// and refuses each call on it, but every response has the digest.
     async fn read_witness_values(&self, address: &str) -> anyhow::Result<String> {
-        let witness = self.connect_as(WITNESS, address).await?;
+        let witness = self.args_of(WITNESS, address).connect().await?;
         let response = (witness.failover().get_status(GetStatusRequest::default())).await;
         let refusal = response.err().context("this is not a witness")?;
         let digest = refusal.metadata().get(DIGEST_HEADER).context("no digest")?;
@@ -230,7 +234,7 @@ impl<'a> Sites<'a> {
 }
 
 /// Omits the advice of a connection error, which names flags that these commands do not have.
-fn cause(error: &anyhow::Error) -> String {
+pub(super) fn cause(error: &anyhow::Error) -> String {
     let text = output::explain(error);
     if !error.is::<Unreachable>() {
         return text;
@@ -242,7 +246,7 @@ fn cause(error: &anyhow::Error) -> String {
     )
 }
 
-fn replica(described: DescribeNamespaceResponse) -> Option<Replica> {
+pub(super) fn replica(described: DescribeNamespaceResponse) -> Option<Replica> {
     let info = described.namespace_info?;
     if info.name == "temporal-system" || info.state() == NamespaceState::Deleted {
         return None;
@@ -264,6 +268,7 @@ fn replica(described: DescribeNamespaceResponse) -> Option<Replica> {
             Ok(BackupSetting::On(backup)) => Some(backup),
             _ => None,
         },
+        unfinished_move: Move::read(&info.data).ok().flatten(),
         name: info.name,
         id: info.id,
         active: replication.active_cluster_name,

@@ -5,6 +5,7 @@ mod description;
 mod edits;
 mod files;
 mod kubernetes;
+mod neighbours;
 
 use super::description::Description;
 

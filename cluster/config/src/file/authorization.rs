@@ -35,7 +35,7 @@ pub struct Authorization {
     /// Permissions of callers that have no token, by the names in their certificates.
     pub certificates: Vec<CertificatePermissions>,
     /// Pattern that matches the whole subject of the trusted CAs that issue the certificates of
-    /// clusters. If unset, any trusted CA can.
+    /// clusters. If unset, any trusted CA can. Reloaded without a restart.
     pub cluster_issuer: Option<String>,
     /// Server that `authorizer: external` calls.
     pub external: Option<ExternalAuthorizer>,

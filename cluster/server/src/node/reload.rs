@@ -116,8 +116,8 @@ impl Reloader {
         ensure!(
             restart_digest(text) == self.in_use.borrow().file.restart_digest
                 && wanted.authorization.is_some() == self.running.authorization.is_some(),
-            "only `certificates` and `issuers` of global.authorization, and `archival`, are \
-             reloaded; restart the server"
+            "only `certificates`, `clusterIssuer` and `issuers` of global.authorization, and \
+             `archival`, are reloaded; restart the server"
         );
         if wanted.archival != self.running.archival {
             let problems = archival::provider_problems(&config);

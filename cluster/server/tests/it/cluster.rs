@@ -38,7 +38,7 @@ use tonic::transport::Channel;
 /// Calls under way.
 pub const BEING_SERVED: &str = "service_pending_requests";
 /// The clusters, in the order of their failover versions.
-const NAMES: [&str; 3] = ["west", "east", "north"];
+const NAMES: [&str; 4] = ["west", "east", "north", "south"];
 pub const SHARDS: i32 = 4;
 
 pub struct Cluster {

@@ -6,6 +6,7 @@ mod clients;
 mod collection;
 mod job_failures;
 mod many;
+mod moves;
 mod operations;
 mod pause;
 mod plans;
@@ -44,10 +45,18 @@ async fn printed(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
 
 /// The same in the format that the command line chooses.
 async fn printed_as(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
+    printed_among(cluster, &[], line).await
+}
+
+/// The same for a command that also calls other clusters, at their addresses.
+async fn printed_among(cluster: &Cluster, others: &[&Cluster], line: &str) -> (u8, Vec<String>) {
     let (said, mut printed) = tokio::sync::mpsc::unbounded_channel();
     let inside = Inside {
         channel: cluster.channel.clone(),
-        others: Default::default(),
+        others: (others
+            .iter()
+            .map(|it| (it.address.clone(), it.channel.clone())))
+        .collect(),
         said,
         now: Box::new(wall_time),
     };

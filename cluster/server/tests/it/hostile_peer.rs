@@ -130,6 +130,12 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         request.namespace_id = id.into();
         return request.encode_to_vec();
     }
+    if path.ends_with("/MergeNamespace") {
+        let mut request = proto_failover::meridian::failover::v1::MergeNamespaceRequest::default();
+        request.namespace.get_or_insert_default().id = id.into();
+        request.cluster_name = cluster.into();
+        return request.encode_to_vec();
+    }
     if path.ends_with("/GetNamespace") {
         let attributes = Some(By::Id(id.into()));
         return admin::GetNamespaceRequest { attributes }.to_wire().to_vec();
@@ -189,6 +195,7 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
             shares
         }
         ("CopyLedgerEntries" | "GetDelivery" | "GetStreams" | "RequestSwitchover", _) => shares,
+        ("MergeNamespace", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,
         ("ListUnreplicated" | "CheckCompleteness" | "Switchover" | "Verify", _) => {

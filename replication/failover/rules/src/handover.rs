@@ -23,11 +23,14 @@ pub enum HandoverAction {
     Forecast,
     /// Compares the runs that have changed, so that few are left for the pause.
     CatchUp,
-    /// Stores [`crate::Write::Pause`].
+    /// Stores [`crate::Write::Pause`]. If the synchronous pair changes, that also ends the guarantee.
     PauseWrites,
     /// Waits until every shard has the pause, and its accepted writes are durable.
     Freeze,
-    /// Waits until the target has every write.
+    /// If the synchronous pair changes, waits until the former standby has stored the end of its
+    /// guarantee. It could otherwise take over after the new pair has acknowledged writes.
+    DismissStandby,
+    /// Waits until the target, and a new standby, have every write.
     Drain,
     /// Stores [`crate::Write::HandOver`].
     Activate,
@@ -56,7 +59,8 @@ impl Procedure for Handover {
                 Pause::None | Pause::Other => Continue(Ending::Refused),
             };
         }
-        if !steps.succeeds(Freeze)? || !steps.succeeds(Drain)? {
+        // The last writes replicate during the dismissal, so it adds little to the pause.
+        if !steps.succeeds(Freeze)? || !steps.succeeds(DismissStandby)? || !steps.succeeds(Drain)? {
             return roll_back(steps);
         }
         match steps.run(Activate)?.status {

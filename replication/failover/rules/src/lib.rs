@@ -13,15 +13,19 @@
 //!
 //! A procedure can stop after any step, and nothing resumes it. Safety rests on the namespace's row:
 //! each [`Write`] is a compare-and-set, and a handover has a deadline, at which another job ends it.
+//!
+//! A [`Relocation`] takes a namespace to other clusters. One of its steps is a [`Request`].
 
 mod handover;
 mod procedure;
 mod protection;
+mod relocation;
 mod request;
 mod write;
 
 pub use handover::{Handover, HandoverAction};
 pub use procedure::{Ending, Flow, Mode, Procedure, Replay, Status, Step, StepResult, next};
 pub use protection::{Arming, ArmingAction, Decision, DecisionAction, Guarantee, GuaranteeAction};
+pub use relocation::{Relocation, RelocationStage, RelocationStep};
 pub use request::{Kind, Request, RequestAction};
 pub use write::{Active, Pause, Row, Write};

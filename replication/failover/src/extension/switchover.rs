@@ -132,6 +132,7 @@ fn as_operation(request: &SwitchoverRequest, actor: &Actor) -> StartOperationReq
         reason: actor.why.clone(),
         max_pause: request.max_pause,
         accept_unknown: request.accept_unknown,
+        new_standby: request.new_standby.clone(),
         ..Default::default()
     }
 }

@@ -3,14 +3,15 @@
 use cluster_rpc::status;
 use cluster_runtime::terminal::shell_option;
 use namespaces::{Clusters, Namespace};
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, FormatLevel};
 use tonic::Status;
 
-/// Fails unless this cluster may hand the namespace over to `to`.
+/// Fails unless this cluster may hand the namespace over to `to`, with this new synchronous standby.
 pub(super) fn check(
     clusters: &Clusters,
     namespace: &Namespace,
     to: &ClusterName,
+    new_standby: Option<&ClusterName>,
 ) -> Result<(), Status> {
     let here = clusters.current_name();
     if !namespace.is_replicated() {
@@ -38,7 +39,9 @@ pub(super) fn check(
             namespace.name
         )));
     }
-    if let Some(standby) = namespace
+    if let Some(standby) = new_standby {
+        check_new_standby(clusters, namespace, to, standby)?;
+    } else if let Some(standby) = namespace
         .confirming_standby()
         .filter(|standby| *standby != to)
     {
@@ -57,6 +60,33 @@ pub(super) fn check(
         return Err(status::failed_precondition(format!(
             "namespace {} is already in handover; wait for the running switchover to end",
             namespace.name
+        )));
+    }
+    Ok(())
+}
+
+fn check_new_standby(
+    clusters: &Clusters,
+    namespace: &Namespace,
+    to: &ClusterName,
+    standby: &ClusterName,
+) -> Result<(), Status> {
+    let name = &namespace.name;
+    if standby == to || *standby == namespace.active_cluster || !namespace.lives_in(standby) {
+        return Err(status::invalid_argument(format!(
+            "the new standby must be a replica of namespace {name}, other than its active cluster \
+             and the target"
+        )));
+    }
+    if namespace.synchronous().is_none() {
+        return Err(status::failed_precondition(format!(
+            "namespace {name} is asynchronous, so it has no synchronous standby to replace"
+        )));
+    }
+    if !clusters.all_meridian_at(namespace, FormatLevel::V7) {
+        return Err(status::failed_precondition(format!(
+            "a switchover to another pair needs Meridian 0.7.0 or later on every host of every \
+             cluster of namespace {name}"
         )));
     }
     Ok(())

@@ -16,6 +16,7 @@ use replication_peer::remotes::{self, Remotes};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
+use super::delivery;
 use crate::operation::conclusion::Conclusion;
 
 pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,6 +46,27 @@ pub(super) async fn announce(
     tokio::select! {
         biased;
         Ok(_) = client.update_namespace(request) => Ok(()),
+        confirmed = wait_until_active(remotes, changed) => confirmed,
+    }
+}
+
+/// Sends the whole record to both clusters of a new pair, because neither can derive the change.
+pub(super) async fn announce_pair(
+    remotes: &Remotes,
+    changed: &Namespace,
+    standby: &ClusterName,
+) -> Result<(), Status> {
+    let sent = async {
+        // The target's first writes wait for the standby, which confirms only with the new record.
+        let (target, _) = tokio::join!(
+            delivery::send(remotes, &changed.active_cluster, changed),
+            delivery::send(remotes, standby, changed)
+        );
+        (target.ok()).filter(|theirs| changed.failover_version.get() <= theirs.failover_version)
+    };
+    tokio::select! {
+        biased;
+        Some(_) = sent => Ok(()),
         confirmed = wait_until_active(remotes, changed) => confirmed,
     }
 }

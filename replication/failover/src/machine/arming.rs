@@ -4,16 +4,13 @@ use std::{sync::Arc, time::Duration};
 
 use namespaces::{Namespace, PhaseRecord};
 use proto_ids::mutant::{self, Mutant};
-use proto_replication::temporal::server::api::adminservice::v1::{
-    GetNamespaceRequest, get_namespace_request::Attributes,
-};
 use replication_failover_rules::{Arming, ArmingAction};
-use replication_peer::remotes;
 use replication_witness::{Read, Witness};
 use replication_witness_rules::Register;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{
+    delivery,
     executor::{self, Actions},
     row::{Change, NamespaceRow},
     standby::Standby,
@@ -22,7 +19,6 @@ use crate::{local::LocalCluster, operation::conclusion::Conclusion};
 
 /// The standby pulls namespace changes every 300 ms.
 const MERGE_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The values of the namespace's register in the witness.
 pub(crate) struct Registers {
@@ -81,7 +77,9 @@ impl Actions<ArmingAction> for ArmingActions<'_> {
             ArmingAction::Claim => self.replace_register(self.registers.claim.clone()).await,
             ArmingAction::StoreEpoch => self.store_epoch(row).await,
             ArmingAction::AwaitEpoch => {
-                let merged = timeout(MERGE_TIMEOUT, self.until_merged(row.current())).await;
+                let Standby { cluster, name, .. } = &self.standby;
+                let merged = delivery::until_merged(&cluster.remotes, name, row.current());
+                let merged = timeout(MERGE_TIMEOUT, merged).await;
                 merged.map_err(|_| Conclusion::refused("the standby has not stored the new epoch"))
             }
             ArmingAction::Arm => self.replace_register(self.registers.armed.clone()).await,
@@ -108,27 +106,5 @@ impl ArmingActions<'_> {
         row.write(Change::Phase { record, reason }).await?;
         tracing::info!(namespace = %row.current().name, epoch, "arming automatic failover");
         Ok(())
-    }
-
-    /// Returns when the standby has the failover version and the epoch of `stored`.
-    async fn until_merged(&self, stored: &Namespace) {
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let Ok(mut standby) = self.standby.cluster.remotes.admin(&self.standby.name) else {
-                continue;
-            };
-            let attributes = Some(Attributes::Id(stored.id.to_string()));
-            let request = remotes::request(GetNamespaceRequest { attributes });
-            let Ok(response) = standby.get_namespace(request).await else {
-                continue;
-            };
-            let theirs = response.into_inner();
-            let data = theirs.info.unwrap_or_default().data;
-            if theirs.failover_version == stored.failover_version.get()
-                && PhaseRecord::read(&data) == PhaseRecord::read(&stored.data)
-            {
-                return;
-            }
-        }
     }
 }

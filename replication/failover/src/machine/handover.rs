@@ -3,33 +3,46 @@
 //! Acknowledgements do not show that the target has every write, so the runs are compared: before the
 //! pause, those that the continuous verification has not covered, and during it, those that have
 //! changed since.
+//!
+//! A synchronous namespace can get a new standby in the same pause. That cluster is compared like the
+//! target, so the namespace has a confirmed second copy before and after, and no write in between.
 
 use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
-use namespaces::{Namespace, rules::HANDOVER_MAX};
+use futures::future::try_join_all;
+use namespaces::{
+    Namespace,
+    rules::{HANDOVER_MAX, NewPair},
+};
 use progress::Progress;
 use proto_failover::meridian::failover::v1::Outcome;
-use proto_ids::ClusterName;
+use proto_ids::{
+    ClusterName,
+    mutant::{self, Mutant},
+};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
-    Completeness, SwitchoverRequest, SwitchoverResult, switchover_progress::Step,
+    SwitchoverRequest, SwitchoverResult, switchover_progress::Step,
 };
+use receiver::Receiver;
 use replication_failover_rules::{self as rules, Active, HandoverAction, Mode, Pause};
 use replication_verify::completeness::{Check, is_complete};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
 use super::{
-    admission, announce,
+    admission, announce, delivery,
     executor::{self, Actions},
     row::{Change, NamespaceRow},
 };
 use crate::{error::FailoverError, local::LocalCluster, operation::conclusion::Conclusion};
 
+mod barrier;
 mod drain;
 mod forecast;
 pub(crate) mod progress;
+mod receiver;
 
 /// The longest write pause that can be requested.
 pub(crate) const PAUSE_MAX: Duration = HANDOVER_MAX.saturating_sub(DEADLINE_SLACK);
@@ -46,16 +59,11 @@ pub(crate) struct Handover {
     actor: Actor,
     progress: Progress,
     namespace: Arc<Namespace>,
-    to: ClusterName,
+    target: Receiver,
+    new_standby: Option<Receiver>,
     mode: Mode,
     max_pause: Duration,
-    accept_unknown: bool,
-    check: Check,
-    /// The comparison before the pause. `None` if the runs could not be compared.
-    completeness: Option<Completeness>,
     pause: Option<WritePause>,
-    /// The runs for which the pause had to wait.
-    drained_runs: usize,
 }
 
 struct WritePause {
@@ -79,7 +87,12 @@ impl Handover {
             .await;
         let namespace = namespace.map_err(FailoverError::from)?;
         let to = ClusterName::new(&request.to_cluster);
-        admission::check(&cluster.clusters, &namespace, &to)?;
+        let new_standby = proto_replication::stated(&request.new_standby).map(ClusterName::new);
+        admission::check(&cluster.clusters, &namespace, &to, new_standby.as_ref())?;
+        if new_standby.is_some() && request.accept_unknown {
+            let problem = "a new standby needs a comparison, so accept_unknown cannot apply";
+            return Err(FailoverError::Invalid(problem.to_owned()).into());
+        }
         let max_pause = match time::duration_from_proto(request.max_pause.as_ref()) {
             Duration::ZERO => PAUSE_DEFAULT,
             requested => requested,
@@ -90,7 +103,7 @@ impl Handover {
         }
         tracing::info!(namespace = %namespace.name, %to, ?max_pause, dry_run = request.dry_run,
             reason = %request.reason, "switchover requested");
-        Ok(Self {
+        let receiver = |to: ClusterName| Receiver {
             check: Check::new(
                 cluster.shards.clone(),
                 cluster.remotes.clone(),
@@ -99,49 +112,63 @@ impl Handover {
                 &cluster.env.random,
             ),
             cluster: cluster.clone(),
+            progress: progress.clone(),
+            namespace: namespace.clone(),
+            to,
+            max_pause,
+            accept_unknown: request.accept_unknown,
+            completeness: None,
+            database_id: String::new(),
+            drained_runs: 0,
+        };
+        Ok(Self {
+            target: receiver(to),
+            new_standby: new_standby.map(receiver),
+            cluster: cluster.clone(),
             actor,
             progress,
             namespace,
-            to,
             mode: if request.dry_run {
                 Mode::DryRun
             } else {
                 Mode::Apply
             },
             max_pause,
-            accept_unknown: request.accept_unknown,
-            completeness: None,
             pause: None,
-            drained_runs: 0,
         })
     }
 
     /// Runs to the end, even if nothing receives the progress.
     pub async fn run(mut self) -> Conclusion {
-        let mut row = NamespaceRow::new(&self.cluster, self.namespace.clone(), self.to.clone());
+        let to = self.target.to.clone();
+        let mut row = NamespaceRow::new(&self.cluster, self.namespace.clone(), to.clone())
+            .with_new_standby(self.new_standby.as_ref().map(|it| it.to.clone()));
         let mut conclusion = executor::run(rules::Handover(self.mode), &mut self, &mut row).await;
         let pause = self
             .pause
             .as_ref()
             .map_or(Duration::ZERO, WritePause::length);
         let mut measured = SwitchoverResult::default();
+        let target = &mut self.target;
         match conclusion.outcome {
             Outcome::Done | Outcome::Open => {
                 measured.pause = Some(time::duration_to_proto(pause));
-                measured.completeness = self.completeness.take();
-                measured.drained_tasks = i64::try_from(self.drained_runs).unwrap_or(i64::MAX);
+                measured.completeness = target.completeness.take();
+                measured.drained_tasks = i64::try_from(target.drained_runs).unwrap_or(i64::MAX);
                 measured.failover_version = row.current().failover_version.get();
             }
             Outcome::RolledBack => {
                 measured.pause = Some(time::duration_to_proto(pause));
                 self.report_rollback(&row, pause, &mut conclusion).await;
             }
-            Outcome::Ready => measured.completeness = self.completeness.take(),
+            Outcome::Ready => measured.completeness = target.completeness.take(),
             // A refusal has the comparison only if that is its cause.
-            _ => measured.completeness = self.completeness.take_if(|found| !is_complete(found)),
+            _ => measured.completeness = target.completeness.take_if(|found| !is_complete(found)),
         }
-        self.check.end().await;
-        self.progress.finish(&self.to, &conclusion, measured).await;
+        for receiver in self.receivers() {
+            receiver.check.end().await;
+        }
+        self.progress.finish(&to, &conclusion, measured).await;
         conclusion
     }
 
@@ -170,6 +197,14 @@ impl Handover {
         self.progress.report(Step::Rollback, detail).await;
     }
 
+    /// The target is last, so that its checks are as close to the pause as possible.
+    fn receivers(&mut self) -> Vec<&mut Receiver> {
+        self.new_standby
+            .iter_mut()
+            .chain([&mut self.target])
+            .collect()
+    }
+
     fn write_pause(&mut self) -> &mut WritePause {
         self.pause.as_mut().expect("the rules pause writes first")
     }
@@ -177,6 +212,54 @@ impl Handover {
     /// How long the stored handover and the shards' barrier last.
     fn lifetime(&self) -> Duration {
         self.max_pause + DEADLINE_SLACK
+    }
+
+    async fn forecast(&mut self, row: &NamespaceRow) -> Result<(), Conclusion> {
+        for receiver in self.receivers() {
+            receiver.forecast().await?;
+            let Receiver { cluster, to, .. } = receiver;
+            super::unconfirmed::await_discarded(cluster, row.current(), to).await?;
+        }
+        Ok(())
+    }
+
+    async fn dismiss_standby(&mut self, paused: &Namespace) -> Result<(), Conclusion> {
+        let former = paused.confirming_standby();
+        let former = former.filter(|_| !mutant::is(Mutant::StandbyNotDismissed));
+        let Some(former) = former.filter(|_| self.new_standby.is_some()) else {
+            return Ok(());
+        };
+        let until = self.write_pause().drain_deadline;
+        let dismissed = delivery::dismiss(&self.cluster.remotes, former, paused);
+        timeout_at(until, dismissed).await.map_err(|_| {
+            Conclusion::refused(format!(
+                "{former} did not confirm within {:?} that it is no longer the synchronous standby",
+                self.max_pause
+            ))
+        })
+    }
+
+    async fn drain(&mut self) -> Result<(), Conclusion> {
+        let until = self.write_pause().drain_deadline;
+        let drains = self.receivers().into_iter().map(|it| it.drain(until));
+        let evidence = try_join_all(Vec::from_iter(drains)).await?;
+        self.progress.report(Step::Drain, evidence.join("; ")).await;
+        Ok(())
+    }
+
+    async fn activate(&self, row: &mut NamespaceRow) -> Result<(), Conclusion> {
+        let pair = self.new_standby.as_ref().map(|standby| NewPair {
+            active: self.target.to.clone(),
+            standby: standby.to.clone(),
+            databases: [&self.target, standby].map(|it| it.database_id.clone()),
+        });
+        let change = pair
+            .as_ref()
+            .map_or(Change::HandOver, Change::HandOverToPair);
+        row.write(change).await.map_err(|error| Conclusion {
+            detail: format!("cannot change the active cluster: {error}"),
+            ..error.into()
+        })
     }
 
     async fn pause_writes(&mut self, row: &mut NamespaceRow) -> Result<(), Conclusion> {
@@ -216,9 +299,16 @@ impl Handover {
         let version = changed.failover_version;
         let detail = format!("failover version {version}: the active cluster is now {to}");
         self.progress.report(Step::Flip, detail).await;
+        let remotes = &self.cluster.remotes;
+        let announcement = async {
+            match &self.new_standby {
+                Some(standby) => announce::announce_pair(remotes, changed, &standby.to).await,
+                None => announce::announce(remotes, &self.actor, changed).await,
+            }
+        };
         let announced = tokio::select! {
             biased;
-            result = announce::announce(&self.cluster.remotes, &self.actor, changed) => {
+            result = announcement => {
                 result.map_err(|error| announce::unconfirmed(changed, to, error.message()))
             }
             replaced = announce::until_replaced(&self.cluster.manager, changed) => Err(replaced),
@@ -240,27 +330,23 @@ impl Actions<HandoverAction> for Handover {
         row: &mut NamespaceRow,
     ) -> Result<(), Conclusion> {
         match action {
-            HandoverAction::Forecast => {
-                self.forecast().await?;
-                super::unconfirmed::await_discarded(&self.cluster, row.current(), &self.to).await
+            HandoverAction::Forecast => self.forecast(row).await,
+            HandoverAction::CatchUp => {
+                let all = Vec::from_iter(self.receivers().into_iter().map(Receiver::catch_up));
+                try_join_all(all).await.map(drop)
             }
-            HandoverAction::CatchUp if self.completeness.is_none() => Ok(()),
-            HandoverAction::CatchUp => Ok(self.check.catch_up().await?),
             HandoverAction::PauseWrites => self.pause_writes(row).await,
-            HandoverAction::Freeze => self.freeze().await,
-            HandoverAction::Drain => self.drain().await,
-            HandoverAction::Activate => {
-                row.write(Change::HandOver)
-                    .await
-                    .map_err(|error| Conclusion {
-                        detail: format!("cannot change the active cluster: {error}"),
-                        ..error.into()
-                    })
+            HandoverAction::Freeze => {
+                let (hold, until) = (self.lifetime(), self.write_pause().drain_deadline);
+                barrier::freeze(&self.cluster, &self.namespace, hold, until).await
             }
+            HandoverAction::DismissStandby => self.dismiss_standby(row.current()).await,
+            HandoverAction::Drain => self.drain().await,
+            HandoverAction::Activate => self.activate(row).await,
             HandoverAction::ResumeWrites => self.resume_writes(row).await,
             HandoverAction::Announce => self.announce(row.current()).await,
             HandoverAction::Unfreeze => {
-                self.unfreeze().await;
+                barrier::unfreeze(&self.cluster, &self.namespace).await;
                 Ok(())
             }
         }

@@ -21,7 +21,7 @@ use crate::{
         journal::Journal,
         loss_limits::{self, Loss},
     },
-    preflight::{checks, evidence::Evidence, gather, loss, switchover, verdict},
+    preflight::{checks, evidence::Evidence, gather, loss, names::DURABILITY, switchover, verdict},
 };
 
 mod delegate;
@@ -144,11 +144,17 @@ impl RequestActions<'_> {
 
     /// Records the checks. Refuses in strict mode, and if a switchover would stop the application.
     async fn preflight(&mut self) -> Result<(), Conclusion> {
-        let evidence = if self.is_forced() {
+        let mut evidence = if self.is_forced() {
             gather::with_comparison(self.context).await
         } else {
             gather::without_comparison(self.context).await
         };
+        if !self.request.new_standby.is_empty()
+            && let Ok(facts) = &mut evidence.target.facts
+        {
+            // The target need not be the standby: the handover compares both new clusters.
+            facts.checks.retain(|check| check.name != DURABILITY);
+        }
         let report = checks::report(&evidence, self.request.strict);
         let strict_failures = verdict::strict_failures(&evidence, &report.checks).join(", ");
         self.evidence = Some(evidence);

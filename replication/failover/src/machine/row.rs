@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use namespaces::{
     Clusters, Manager, Namespace, PhaseRecord, Refusal, SyncPhase,
-    rules::{Activation, Expected, Transition, Update},
+    rules::{Activation, Expected, NewPair, Transition, Update},
 };
 use proto_failover::meridian::failover::v1::Outcome;
 use proto_ids::{ClusterName, Timestamp};
@@ -20,6 +20,8 @@ pub(super) struct NamespaceRow {
     clusters: Clusters,
     /// The cluster that is active afterwards.
     target: ClusterName,
+    /// The standby that a handover gives it, in place of this cluster.
+    new_standby: Option<ClusterName>,
     /// The row on which the procedure's checks rest.
     basis: Arc<Namespace>,
     /// As last read or written.
@@ -34,6 +36,7 @@ pub(super) enum Change<'a> {
     Pause(Duration),
     Resume,
     HandOver,
+    HandOverToPair(&'a NewPair),
     Force(Activation),
     TakeOver {
         reason: &'a str,
@@ -65,9 +68,18 @@ impl NamespaceRow {
             manager: cluster.manager.clone(),
             clusters: cluster.clusters.clone(),
             target,
+            new_standby: None,
             basis: namespace.clone(),
             current: namespace,
             handover: None,
+        }
+    }
+
+    /// For a handover that also replaces the synchronous standby.
+    pub fn with_new_standby(self, new_standby: Option<ClusterName>) -> Self {
+        Self {
+            new_standby,
+            ..self
         }
     }
 
@@ -94,10 +106,12 @@ impl NamespaceRow {
         } else {
             Pause::Other
         };
+        let standby = self.new_standby.as_ref();
         Row {
             active,
             pause,
-            admits_handover: admission::check(&self.clusters, current, &self.target).is_ok(),
+            admits_handover: admission::check(&self.clusters, current, &self.target, standby)
+                .is_ok(),
             has_same_protection: current.has_same_protection(&self.basis),
         }
     }
@@ -182,14 +196,30 @@ impl NamespaceRow {
             expected,
             ..Default::default()
         };
+        // Settings that keep changing must not lengthen the pause with retries.
+        let in_handover = self.handover.map_or(expected, Expected::Handover);
         match change {
+            // The job of synchronous replication restores the guarantee after a rollback.
+            Change::Pause(limit)
+                if self.new_standby.is_some() && self.current.confirming_standby().is_some() =>
+            {
+                let version = self.current.failover_version;
+                Update {
+                    transition: Transition::BeginHandover(*limit),
+                    ..phase(&PhaseRecord::new(SyncPhase::Enforced, version))
+                }
+            }
             Change::Pause(limit) => Update::of(Transition::BeginHandover(*limit), expected),
             Change::Resume => Update::of(Transition::EndHandover, expected),
-            // Settings that keep changing must not lengthen the pause with retries.
-            Change::HandOver => Update::of(
-                activate(Activation::Requested),
-                self.handover.map_or(expected, Expected::Handover),
-            ),
+            Change::HandOver => Update::of(activate(Activation::Requested), in_handover),
+            // A standby without the guarantee takes no step, whatever the register says.
+            Change::HandOverToPair(pair) => Update {
+                has_witness_consent: true,
+                ..Update::of(
+                    Transition::ActivatePair(Box::new((*pair).clone())),
+                    in_handover,
+                )
+            },
             Change::Force(activation) => Update::of(activate(*activation), expected),
             Change::TakeOver { .. } => Update {
                 has_witness_consent: true,
@@ -212,7 +242,7 @@ impl Change<'_> {
         match self {
             Self::Pause(_) => Write::Pause,
             Self::Resume => Write::Resume,
-            Self::HandOver => Write::HandOver,
+            Self::HandOver | Self::HandOverToPair(_) => Write::HandOver,
             Self::Force(_) => Write::Force,
             Self::TakeOver { .. } => Write::TakeOver,
             Self::ContinueAlone { .. } | Self::Phase { .. } => Write::Phase,
@@ -222,7 +252,11 @@ impl Change<'_> {
     /// The manager audits the server's own changes. An operator's request has its own entry.
     fn audited_by(&self, manager: &Manager) -> Manager {
         match self {
-            Self::Pause(_) | Self::Resume | Self::HandOver | Self::Force(_) => manager.clone(),
+            Self::Pause(_)
+            | Self::Resume
+            | Self::HandOver
+            | Self::HandOverToPair(_)
+            | Self::Force(_) => manager.clone(),
             // Audit queries find every forced failover under this name.
             Self::TakeOver { reason } => manager.acting("UpdateNamespace", *reason),
             Self::ContinueAlone { reason } => manager.acting("ContinueAlone", *reason),

@@ -69,6 +69,7 @@ fn validate(request: &StartOperationRequest) -> Result<(), FailoverError> {
         &request.reason,
         &request.idempotency_key,
         &request.expected_active_cluster,
+        &request.new_standby,
     ];
     let problem = match request.kind() {
         OperationKind::Unspecified
@@ -80,9 +81,12 @@ fn validate(request: &StartOperationRequest) -> Result<(), FailoverError> {
         OperationKind::Switchover if has_loss_option => {
             "accept_loss, accept_loss_window and accept_partial apply only to a forced failover"
         }
+        OperationKind::Forced if !request.new_standby.is_empty() => {
+            "new_standby applies only to a switchover"
+        }
         _ if is_negative => "accept_loss, accept_loss_window and max_pause must not be negative",
         _ if texts.iter().any(|text| TEXT_BYTES_MAX < text.len()) => {
-            "reason, idempotency_key and expected_active_cluster are limited to 16 KiB each"
+            "reason, idempotency_key, expected_active_cluster and new_standby are limited to 16 KiB each"
         }
         _ => return Ok(()),
     };

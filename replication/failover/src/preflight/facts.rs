@@ -343,7 +343,11 @@ fn settings(
         let mut values: Vec<_> = values.iter().map(|value| format!("{value:?}")).collect();
         values.sort_unstable();
         // A callback URL names its own cluster, so it is meant to differ.
-        if !values.is_empty() && !key.ends_with("callback.endpoint.template") {
+        let is_own = key.ends_with("callback.endpoint.template");
+        // So is the witness of another pair.
+        let is_of_pair = key.eq_ignore_ascii_case("system.witnessAddress")
+            && namespace.unfinished_move().is_some();
+        if !values.is_empty() && !is_own && !is_of_pair {
             all.push((key.clone(), values.concat()));
         }
     }

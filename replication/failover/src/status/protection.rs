@@ -46,7 +46,12 @@ fn configured(namespace: &Namespace) -> Protection {
         Protection::Automatic
     } else if namespace.synchronous().is_some() {
         Protection::Synchronous
-    } else if namespace.is_replicated() {
+    } else if 1 < namespace
+        .clusters
+        .iter()
+        .filter(|it| !namespace.is_spare_in(it))
+        .count()
+    {
         Protection::Asynchronous
     } else {
         Protection::None

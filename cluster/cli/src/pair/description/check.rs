@@ -68,6 +68,7 @@ impl Description {
         self.check_kubernetes()?;
         self.check_ports()?;
         self.check_namespaces()?;
+        self.check_neighbours()?;
         self.check_issuers()?;
         self.check_clients()
     }

@@ -37,7 +37,19 @@ pub(in crate::pair) struct Rule {
     pub role: Role,
 }
 
+impl Rule {
+    pub fn covers(&self, namespace: &str) -> bool {
+        self.namespaces
+            .iter()
+            .any(|it| it == namespace || it == ALL)
+    }
+}
+
 impl Issuer {
+    pub fn accepts_tokens_of(&self, other: &Self) -> bool {
+        (&self.issuer, &self.audience, &self.keys) == (&other.issuer, &other.audience, &other.keys)
+    }
+
     /// Returns its item of `global.authorization.issuers`. YAML accepts JSON's strings and lists.
     pub fn to_yaml(&self) -> String {
         let mut lines = vec![
@@ -73,9 +85,7 @@ impl Issuer {
     pub fn keeps(&self, earlier: &Self, rule: &Rule, namespace: &str) -> bool {
         let is_kept = |own: &Rule| {
             let is_implied = |(claim, pattern)| rule.claims.get(claim) == Some(pattern);
-            own.claims.iter().all(is_implied)
-                && rule.role <= own.role
-                && own.namespaces.iter().any(|it| it == namespace || it == ALL)
+            own.claims.iter().all(is_implied) && rule.role <= own.role && own.covers(namespace)
         };
         self.issuer == earlier.issuer
             && self.audience == earlier.audience

@@ -1,4 +1,4 @@
-//! Writes a new `pair.toml`, with comments. From then on only the operator changes that file.
+//! Writes a new `pair.toml`, with comments. From then on only the operator and a move change that file.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,7 +1,7 @@
 authorizer: default
 claimMapper: default
 # Each issuer matches the subject of a trusted CA, so the clients' CA cannot issue an operator or a peer.
-clusterIssuer: "@cluster_ca@"
+clusterIssuer: "@peer_cas@"
 @issuers@
 certificates:
   - { name: "CN=operator", issuer: "@cluster_ca@", permissions: ["temporal-system:admin"] }

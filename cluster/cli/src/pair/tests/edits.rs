@@ -41,6 +41,7 @@ fn armed() -> Observed {
         automatic: Setting::On(Policy::default()),
         retention: Duration::from_secs(3 * 86_400),
         backup: None,
+        unfinished_move: None,
     };
     let clusters = [("west", "east"), ("east", "west")].map(|(name, peer)| {
         let cluster = Cluster {

@@ -23,7 +23,7 @@ fn update(dir: &Path, description: &Description) -> anyhow::Result<Vec<String>> 
     } else {
         Authorities::create(dir, Operator::default(), &Default::default())?
     };
-    let files = generate(description, &authorities)?;
+    let files = generate(description, &authorities, &[])?;
     let changes = Directory::open(dir)?.update(files)?;
     assert!(
         !changes

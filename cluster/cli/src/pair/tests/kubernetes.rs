@@ -51,7 +51,7 @@ fn update(dir: &tempfile::TempDir, description: &Description) -> (Directory, Vec
     } else {
         Authorities::create(dir.path(), Operator::default(), &Default::default())
     };
-    let files = generate(description, &authorities.unwrap()).unwrap();
+    let files = generate(description, &authorities.unwrap(), &[]).unwrap();
     let mut directory = Directory::open(dir.path()).unwrap();
     let changes = directory.update(files).unwrap();
     (directory, changes)

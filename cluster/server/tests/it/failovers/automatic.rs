@@ -63,7 +63,7 @@ impl Observer for Unreadable {
 }
 
 /// Returns the witness's tasks, and the value of `system.witnessAddress`.
-async fn start_witness(store: Store) -> (Tasks, String) {
+pub(super) async fn start_witness(store: Store) -> (Tasks, String) {
     let (witness, any) = (Tasks::new("witness"), ([127, 0, 0, 1], 0).into());
     let network = env().network;
     let listener = Listener::bind(&network, any, None, ServeOptions::public());

@@ -3,12 +3,16 @@
 //!
 //! Each handover acts on the row that it last read. A write can fail, commit without a response, or
 //! commit after its caller has given up, and the read after it can fail too.
+//!
+//! If the handovers replace the synchronous pair, the former standby merges the row at any time, and
+//! takes over whenever its own row has the guarantee.
 
 use replication_failover_rules::{HandoverAction::*, *};
 use stateright::{Checker, Model, Property};
 
 const LOSSLESS: &str = "a handover loses no acknowledged write";
 const TRUE_OUTCOME: &str = "the reported outcome is true";
+const ONE_PAIR: &str = "the former standby cannot take over from the new pair";
 /// Of both handovers together.
 const FAULTS_MAX: u8 = 3;
 
@@ -18,6 +22,15 @@ struct Stored {
     active: Active,
     /// The handover that has paused writes.
     paused_by: Option<usize>,
+    /// Always false unless the pair is replaced.
+    is_guaranteed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum FormerStandby {
+    Guaranteed,
+    Dismissed,
+    TakenOver,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -35,6 +48,7 @@ struct World {
     /// Whether the shards know that they must not accept writes.
     are_shards_closed: bool,
     has_unreplicated_write: bool,
+    former_standby: FormerStandby,
     activated_by: Option<usize>,
     /// Writes without a response, which can commit until the row changes.
     in_flight: Vec<(usize, Write)>,
@@ -60,11 +74,25 @@ enum Event {
     Expire,
     ChangeSettings,
     ForcedFailover,
+    RestoreGuarantee,
+    StandbyMerges,
+    StandbyTakesOver,
 }
 
 struct Handovers {
     /// This action reports success without doing anything.
     skipped: Option<HandoverAction>,
+    replaces_pair: bool,
+}
+
+impl Stored {
+    fn in_standby(self) -> FormerStandby {
+        if self.is_guaranteed {
+            FormerStandby::Guaranteed
+        } else {
+            FormerStandby::Dismissed
+        }
+    }
 }
 
 impl Mover {
@@ -100,6 +128,7 @@ impl World {
             revision: self.stored.revision + 1,
             active,
             paused_by,
+            is_guaranteed: self.stored.is_guaranteed && paused_by.is_none(),
         };
         self.in_flight.clear();
         self.are_shards_closed &= self.row_forbids_writes();
@@ -161,11 +190,14 @@ impl World {
             ResumeWrites => self.attempt(who, Write::Resume, fate),
             _ if fate != Fate::Works => Some(Status::Failed),
             Drain if self.has_unreplicated_write => None,
+            DismissStandby if self.former_standby != FormerStandby::Dismissed => None,
             Freeze => {
                 self.are_shards_closed = self.row_forbids_writes();
                 Some(Status::Succeeded)
             }
-            Forecast | CatchUp | Drain | Announce | Unfreeze => Some(Status::Succeeded),
+            Forecast | CatchUp | DismissStandby | Drain | Announce | Unfreeze => {
+                Some(Status::Succeeded)
+            }
         }
     }
 
@@ -187,6 +219,7 @@ impl Model for Handovers {
             revision: 0,
             active: Active::Unchanged,
             paused_by: None,
+            is_guaranteed: self.replaces_pair,
         };
         let mut mover = Mover {
             results: Vec::new(),
@@ -202,10 +235,12 @@ impl Model for Handovers {
             stored,
             are_shards_closed: false,
             has_unreplicated_write: false,
+            former_standby: stored.in_standby(),
             activated_by: None,
             in_flight: Vec::new(),
             movers: [mover.clone(), mover],
-            faults: 0,
+            // The standby multiplies the states.
+            faults: u8::from(self.replaces_pair),
         }]
     }
 
@@ -221,6 +256,9 @@ impl Model for Handovers {
                     Fate::TimesOut,
                 ],
                 Step::Act(Freeze | Drain | Announce) if may_fail => &[Fate::Works, Fate::Fails],
+                Step::Act(DismissStandby) if may_fail && self.replaces_pair => {
+                    &[Fate::Works, Fate::Fails]
+                }
                 Step::Act(_) => &[Fate::Works],
             };
             events.extend(fates.iter().map(|fate| Event::Step(who, *fate)));
@@ -241,6 +279,15 @@ impl Model for Handovers {
         }
         if may_fail && world.stored.active == Active::Unchanged {
             events.extend([Event::ChangeSettings, Event::ForcedFailover]);
+        }
+        if self.replaces_pair && !world.stored.is_guaranteed && !world.row_forbids_writes() {
+            events.push(Event::RestoreGuarantee);
+        }
+        if world.former_standby != FormerStandby::TakenOver {
+            events.push(Event::StandbyMerges);
+        }
+        if world.former_standby == FormerStandby::Guaranteed {
+            events.push(Event::StandbyTakesOver);
         }
     }
 
@@ -273,6 +320,12 @@ impl Model for Handovers {
                 world.faults += 1;
                 world.store(Active::Forced, None);
             }
+            Event::RestoreGuarantee => {
+                world.store(active, None);
+                world.stored.is_guaranteed = true;
+            }
+            Event::StandbyMerges => world.former_standby = world.stored.in_standby(),
+            Event::StandbyTakesOver => world.former_standby = FormerStandby::TakenOver,
         }
         Some(world)
     }
@@ -281,6 +334,9 @@ impl Model for Handovers {
         vec![
             Property::always(LOSSLESS, |_, world: &World| {
                 world.activated_by.is_none() || !world.has_unreplicated_write
+            }),
+            Property::always(ONE_PAIR, |_, world: &World| {
+                world.activated_by.is_none() || world.former_standby == FormerStandby::Dismissed
             }),
             Property::always(TRUE_OUTCOME, |_, world: &World| {
                 world.has_true_outcome(0) && world.has_true_outcome(1)
@@ -299,11 +355,13 @@ impl Model for Handovers {
 
 #[test]
 fn handovers_lose_nothing_and_report_what_happened() {
-    Handovers { skipped: None }
-        .checker()
-        .spawn_dfs()
-        .join()
-        .assert_properties();
+    for replaces_pair in [false, true] {
+        let model = Handovers {
+            skipped: None,
+            replaces_pair,
+        };
+        model.checker().spawn_dfs().join().assert_properties();
+    }
 }
 
 #[test]
@@ -311,10 +369,12 @@ fn the_model_notices_a_skipped_step() {
     for (action, property) in [
         (Freeze, LOSSLESS),
         (Drain, LOSSLESS),
+        (DismissStandby, ONE_PAIR),
         (ResumeWrites, TRUE_OUTCOME),
     ] {
         let checker = Handovers {
             skipped: Some(action),
+            replaces_pair: action == DismissStandby,
         }
         .checker();
         let checker = checker.finish_when(stateright::HasDiscoveries::AnyFailures);

@@ -2,3 +2,4 @@
 
 mod handover_model;
 mod paths;
+mod relocation_model;

@@ -1,17 +1,15 @@
-//! The write pause: freezes every shard, and waits until the target has what they have written.
+//! Waits until a cluster has what the frozen shards have written.
 
 use std::time::Duration;
 
 use proto_ids::mutant::{self, Mutant};
-use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
-    FreezeNamespaceRequest, GetShardReplicationStatusResponse, NamespaceStatus, ShardStatus,
-    UnfreezeNamespaceRequest, switchover_progress::Step,
+    GetShardReplicationStatusResponse, NamespaceStatus, ShardStatus,
 };
 use replication_verify::completeness::Check;
 use tokio::time::{Instant, timeout_at};
 
-use super::Handover;
+use super::receiver::Receiver;
 use crate::operation::conclusion::Conclusion;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -19,29 +17,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long deletions may be unacknowledged before the target is asked for its tombstones.
 const TOMBSTONE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-impl Handover {
-    pub(super) async fn freeze(&mut self) -> Result<(), Conclusion> {
-        let request = FreezeNamespaceRequest {
-            namespace_id: self.namespace.id.to_string(),
-            hold: Some(time::duration_to_proto(self.lifetime())),
-            ..Default::default()
-        };
-        let until = self.write_pause().drain_deadline;
-        match timeout_at(until, self.cluster.shards.freeze_all(&request)).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err((shard_id, status))) => Err(Conclusion::refused(format!(
-                "cannot pause writes on shard {shard_id}: {}",
-                status.message()
-            ))),
-            Err(_) => Err(Conclusion::refused(
-                "timed out pausing writes on the shards",
-            )),
-        }
-    }
-
-    /// Without a comparison, the operator has accepted that acknowledgements are enough.
-    pub(super) async fn drain(&mut self) -> Result<(), Conclusion> {
-        let until = self.write_pause().drain_deadline;
+impl Receiver {
+    /// Returns the evidence as a clause. Without a comparison, the operator has accepted that
+    /// acknowledgements are enough.
+    pub(super) async fn drain(&mut self, until: Instant) -> Result<String, Conclusion> {
         let evidence = if mutant::is(Mutant::DrainSkipped) {
             "was not waited for"
         } else if self.completeness.is_some() {
@@ -60,31 +39,7 @@ impl Handover {
                 .await?;
             "has acknowledged every task sent to it"
         };
-        self.progress
-            .report(Step::Drain, format!("{} {evidence}", self.to))
-            .await;
-        Ok(())
-    }
-
-    /// Lifts the barrier on every host. A host that is missed lifts it by itself.
-    pub(super) async fn unfreeze(&self) {
-        let lifts = self
-            .cluster
-            .shards
-            .shards_by_host()
-            .into_iter()
-            .map(|shards| {
-                let request = UnfreezeNamespaceRequest {
-                    shard_id: shards[0],
-                    namespace_id: self.namespace.id.to_string(),
-                };
-                self.cluster.shards.unfreeze_namespace(request)
-            });
-        for lifted in futures::future::join_all(lifts).await {
-            if let Err(status) = lifted {
-                tracing::info!(namespace = %self.namespace.name, reason = status.message(), "cannot resume writes on a shard; the shard resumes them automatically");
-            }
-        }
+        Ok(format!("{} {evidence}", self.to))
     }
 
     /// Waits until no task of a kind is unacknowledged on any shard. Other namespaces do not count, but

@@ -16,7 +16,7 @@ use replication_peer::tally;
 use replication_verify::completeness::{ComparisonError, Purpose};
 use tokio::time::{Instant, sleep};
 
-use super::Handover;
+use super::receiver::Receiver;
 use crate::{
     local::LocalCluster,
     operation::conclusion::Conclusion,
@@ -56,9 +56,13 @@ impl Cost {
     }
 }
 
-impl Handover {
+impl Receiver {
     /// The checks run after each measurement, because a later one would wait for an earlier fault.
     pub(super) async fn forecast(&mut self) -> Result<(), Conclusion> {
+        let known = self.cluster.clusters.get(&self.to);
+        self.database_id = known
+            .map(|it| it.database_id().to_owned())
+            .unwrap_or_default();
         let mut evidence = self.reach_target().await;
         self.judge(&evidence)?;
         self.measure_streams(&mut evidence).await;

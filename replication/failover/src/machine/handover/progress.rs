@@ -18,6 +18,7 @@ use crate::operation::{conclusion::Conclusion, journal::Journal};
 pub(crate) const UNDECIDED: Code = Code::Aborted;
 
 /// Receives the steps of a handover. Send errors are ignored, because the caller may disconnect.
+#[derive(Clone)]
 pub(crate) struct Progress {
     pub caller: mpsc::Sender<Result<SwitchoverProgress, Status>>,
     /// `None` if the caller keeps the operation, or for a dry run.

@@ -74,6 +74,7 @@ async fn follow(
         dry_run: request.dry_run,
         reason: request.reason.clone(),
         accept_unknown: request.accept_unknown,
+        new_standby: request.new_standby.clone(),
     };
     let source = context.source();
     let mut messages = peer::within(START_TIMEOUT, source, start(context, switchover)).await?;
