@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage waits "new namespaces and clients, an older directory, a company's CAs, service accounts and a renumbering, on running pairs"
+stage waits "new namespaces and clients, an older directory, a company's CAs, service accounts, a renumbering and a move, on running pairs"
 needs python iproute debug webui-server kubernetes temporal-cli
 
 run() {
@@ -8,4 +8,5 @@ run() {
   check_deployment company "$DEBUG_BIN"
   check_deployment service_accounts "$DEBUG_BIN"
   check_deployment renumbering "$DEBUG_BIN"
+  check_deployment moving "$DEBUG_BIN"
 }

@@ -6,7 +6,7 @@ from pathlib import Path
 from scenarios.deploy.guide import certificate, profile, require_failure
 from scenarios.deploy.hosts import Network
 from scenarios.deploy.running_pair import INIT, NAMES, RunningPair
-from scenarios.deploy.sandbox import get, meridian, run, sandbox, stop, wait_for
+from scenarios.deploy.sandbox import get, meridian, run, sandbox, wait_for
 
 CA = "-addext basicConstraints=critical,CA:TRUE -addext keyUsage=critical,keyCertSign,cRLSign"
 
@@ -56,10 +56,7 @@ def replace_cas(pair: RunningPair, root: Path) -> None:
     for number, phase in enumerate((f"--ca {successors}", "--clients-updated", "--clients-updated"), 1):
         steps = pair.steps(f"rotate {phase}")
         pair.copy(*NAMES)
-        for site in ("east", "west"):
-            if "no restart is needed" not in steps[site]:
-                stop(pair.running[site])
-                pair.start(site)
+        assert all("no restart is needed" in steps[site] for site in ("east", "west")), steps
         if number < 3:
             wait_for("every host has its files", lambda: set(pair.steps("apply")) == {"ca"})
         call(pair, root)

@@ -23,8 +23,8 @@ class RunningPair:
         meridian(f"{INIT} {options} --dir {self.pair}")
 
     def install(self, options: str = "") -> None:
-        self.copy(*NAMES)
-        for name in NAMES:
+        self.copy(*self.hosts)
+        for name in self.hosts:
             self.start(name)
         wait_for("the pair is armed", lambda: meridian(f"pair apply {options} --dir {self.pair}"))
 

@@ -17,8 +17,8 @@ use serde::Deserialize;
 
 pub use span::Span;
 pub use step::{
-    Action, Certificates, Damage, Ends, Flow, Line, Replacement, Share, SharedStart, Step,
-    StoreCalls, StoredRow, SwitchoverStep, Untrusted, Way, WitnessFault,
+    Action, Certificates, Damage, Ends, Flow, Line, MovePhase, MoveStep, Replacement, Share,
+    SharedStart, Step, StoreCalls, StoredRow, SwitchoverStep, Untrusted, Way, WitnessFault,
 };
 pub use store::Store;
 
@@ -459,6 +459,13 @@ impl Drill {
                     meanwhile.is_some() == at.is_some(),
                     "`meanwhile` and `at` must be given together; `at` is the switchover phase \
                      in which `meanwhile` starts"
+                );
+            }
+            if let Action::Move(step) = &step.action {
+                anyhow::ensure!(!step.to.is_empty(), "`to` must name a cluster");
+                anyhow::ensure!(
+                    step.at.is_some() || step.meanwhile.is_none(),
+                    "`meanwhile` needs `at`"
                 );
             }
             for name in step.action.clusters() {

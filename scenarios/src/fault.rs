@@ -29,6 +29,7 @@ mod damage;
 mod expect;
 mod giant;
 mod lists;
+mod moving;
 mod poison;
 mod replay;
 mod secrets;
@@ -97,6 +98,7 @@ impl Hands<'_> {
                 kill,
                 at,
             } => return self.interrupt_switchover(to, *max_pause, kill, *at).await,
+            Action::Move(step) => return self.move_namespace(step).await,
             Action::Command {
                 cluster,
                 line,

@@ -3,6 +3,7 @@
 mod action;
 mod buffered_signals;
 mod entry;
+mod moving;
 mod overload;
 mod told;
 mod words;
@@ -10,6 +11,7 @@ mod words;
 pub use action::Action;
 pub use buffered_signals::BufferedSignalsStep;
 pub use entry::{Line, Step};
+pub use moving::{MovePhase, MoveStep};
 pub use overload::OverloadStep;
 pub use words::{
     Certificates, Damage, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, StoredRow,

@@ -2,6 +2,7 @@
 //! within this one.
 
 use std::{
+    collections::BTreeMap,
     process::{ExitCode, Stdio},
     time::Duration,
 };
@@ -91,8 +92,18 @@ impl Hands<'_> {
         let (machine, connections) = (self.world.machine.clone(), side.client.connections());
         let others = self.world.clusters.iter();
         let others = others.map(|c| (c.name.clone(), c.connections().channel()));
+        let mut others = BTreeMap::from_iter(others);
+        // A command can also call the address that the cluster has stored for a peer.
+        for link in self.world.links.iter().filter(|link| link.from == at) {
+            others.extend(
+                others
+                    .get(&link.to)
+                    .cloned()
+                    .map(|it| (link.address.to_string(), it)),
+            );
+        }
         let inside = Inside {
-            others: others.collect(),
+            others,
             channel: connections.channel(),
             said,
             now: Box::new(move || machine.wall()),

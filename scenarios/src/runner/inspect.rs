@@ -65,6 +65,8 @@ impl Inspection {
                 is_incomplete: drill.outlives_retention()
                     || !drill.world.homes().contains(&cluster.name)
                     || never_returns(&drill.steps, &cluster.name)
+                    // A move deletes the copies that it leaves.
+                    || drill.steps.iter().any(|step| matches!(step.action, Action::Move(_)))
                     || drill.steps.iter().any(|step| loses(&step.action)),
                 leaps: drill.outlives_retention(),
             })

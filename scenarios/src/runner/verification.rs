@@ -69,6 +69,7 @@ fn keeps_stored_data(action: &Action) -> bool {
     match action {
         Action::OneOf { actions } => actions.iter().all(keeps_stored_data),
         Action::Switchover { meanwhile, .. } => meanwhile.as_deref().is_none_or(keeps_stored_data),
+        Action::Move(step) => step.meanwhile.as_deref().is_none_or(keeps_stored_data),
         _ => matches!(
             action,
             Action::Run { .. }

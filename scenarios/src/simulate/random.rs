@@ -4,6 +4,7 @@
 
 mod automatic;
 mod grey;
+mod moves;
 mod outline;
 
 use std::{path::PathBuf, process::ExitCode};
@@ -18,7 +19,7 @@ use crate::{
     report::{Report, Verdict},
     runner::Options,
 };
-use outline::Outline;
+use outline::{MOVE_SEEDS, Outline};
 
 /// A property that only some random drills have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -31,6 +32,9 @@ pub(crate) enum Shape {
     ThreeClusters,
     /// A namespace with a continuous backup.
     Backup,
+    /// Four clusters, and interrupted moves between two pairs of them.
+    #[value(hide = true)]
+    Move,
 }
 
 /// The result of one seed.
@@ -62,6 +66,10 @@ pub(crate) fn drill_file(seed: u64) -> String {
 
 /// Returns the seeds from `first` on whose drills have the shape, or all of them.
 pub(crate) fn seeds_from(first: u64, shape: Option<Shape>) -> impl Iterator<Item = u64> {
+    let first = match shape {
+        Some(Shape::Move) => first | MOVE_SEEDS,
+        _ => first,
+    };
     (first..=u64::MAX).filter(move |seed| shape.is_none_or(|shape| Outline::draw(*seed).has(shape)))
 }
 

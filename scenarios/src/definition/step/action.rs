@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{BufferedSignalsStep, Line, OverloadStep, words::*};
+use super::{BufferedSignalsStep, Line, MoveStep, OverloadStep, words::*};
 use crate::definition::Span;
 
 /// The action of a step. Each is finished before the next begins, while the load goes on.
@@ -53,6 +53,8 @@ pub enum Action {
         /// The switchover step at which they are killed.
         at: SwitchoverStep,
     },
+    /// Runs `meridian namespace move`, which takes the namespace to other clusters. Simulation only.
+    Move(MoveStep),
     /// Runs any operator command.
     Command {
         /// Cluster that receives the command.

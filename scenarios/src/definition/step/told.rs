@@ -14,6 +14,12 @@ impl Action {
                 let named = ask.iter().chain([to]).map(String::as_str);
                 meanwhile.chain(named).collect()
             }
+            Self::Move(step) => {
+                let meanwhile = step.meanwhile.iter().flat_map(|action| action.clusters());
+                meanwhile
+                    .chain(step.to.iter().map(String::as_str))
+                    .collect()
+            }
             Self::OneOf { actions } => actions.iter().flat_map(Self::clusters).collect(),
             Self::Failover { to, .. } => vec![to],
             Self::ExpectThird { to, third, .. } => vec![to, third],
@@ -93,6 +99,7 @@ impl Action {
     pub fn is_simulated_only(&self) -> bool {
         match self {
             Self::SetClock { .. }
+            | Self::Move(_)
             | Self::Witness { .. }
             | Self::KillIfArmed { .. }
             | Self::Backup {
@@ -151,6 +158,7 @@ impl Action {
             Self::Switchover { meanwhile, .. } => {
                 return meanwhile.as_ref().is_some_and(|action| action.is_fault());
             }
+            Self::Move(step) => return step.meanwhile.as_deref().is_some_and(Self::is_fault),
             Self::OneOf { actions } => return actions.iter().any(Self::is_fault),
             _ => {}
         }
@@ -183,6 +191,7 @@ impl Action {
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Run { length, .. } => format!("run for {length}"),
+            Self::Move(step) => step.describe(),
             Self::InterruptSwitchover { to, kill, at, .. } => {
                 format!("switchover to {to}; kill -9 {kill} at its {}", at.as_str())
             }
