@@ -85,11 +85,11 @@ Examples:
 Exit codes:
   0  The namespace is protected in its new clusters, or the dry run found nothing to fix
   1  A check or a request failed, or the move made no progress for --timeout
-  2  The switchover was rolled back three times; retry with a longer --max-pause
+  2  The switchover was rolled back three times
   4  A cluster is still unreachable after --timeout
   5  You have steps to do
 
-Guide: docs/guides/move-a-namespace.md";
+Guide: docs/internals/move-a-namespace.md";
 
 pub(crate) const BACKUP: &str = "\
 Examples:
