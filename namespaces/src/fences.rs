@@ -83,6 +83,12 @@ impl Namespace {
         self.fences.0.contains(&version)
     }
 
+    /// Whether the active cluster has every write that was acknowledged under `version`. Any other
+    /// move raises the rewind version, and clears the fences.
+    pub fn is_lossless_since(&self, version: FailoverVersion) -> bool {
+        self.rewind_version <= version || self.is_fenced(version)
+    }
+
     /// Returns the last version of `cluster`, if it is fenced. That cluster may still have
     /// unconfirmed writes, and would act on them if it became active.
     pub fn last_fence_of(

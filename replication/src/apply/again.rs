@@ -14,6 +14,7 @@ use cluster_core::{
     component::schedule::is_superseded_deletion, request::Reapply,
 };
 use cluster_shard::{Shard, Txn};
+use namespaces::Namespace;
 use proto_ids::{
     ClusterName, EventId, FailoverVersion, RunId, RunKey,
     mutant::{self, Mutant},
@@ -258,16 +259,18 @@ pub(super) async fn pick(
         None => source,
     };
     let relation = Relation::of(workflow_id.as_str(), source_chain.as_str(), chain.as_str());
+    let namespace = txn.namespace().clone();
     let mut picked = match txn.peek(source).await? {
         Some(run) => {
+            let is_displaced = run.is_displaced() && !has_only_arrived_late(run, &namespace, here);
             let from = Source {
                 facts: pointer::facts(run),
                 versions: &run.versions,
-                is_displaced: run.is_displaced(),
+                is_displaced,
                 followed_under,
             };
             // An open run deduplicates by itself. Its successors do not know its requests.
-            let has_ended = !run.is_running() && !run.is_displaced();
+            let has_ended = !run.is_running() && !is_displaced;
             let lost = events.into_iter().filter(|event| from.lost(event, &facts));
             let lost = lost.filter(|event| !(has_ended && has_retry(run, event)));
             Reappliable::pick(source, lost, |key| {
@@ -297,6 +300,20 @@ pub(super) async fn pick(
             .retain(|event| !is_superseded_deletion(target, event));
     }
     Ok((!picked.is_empty()).then_some(picked))
+}
+
+/// Whether a run became a zombie here only because a later run overtook it on another stream.
+///
+/// The next active cluster had the whole run, since the move lost nothing, so the run has lost to no
+/// other. That cluster itself has no such zombies: a run that it receives late is a late write.
+fn has_only_arrived_late(run: &MutableState, namespace: &Namespace, here: &LocalCluster) -> bool {
+    let version = run.last_version();
+    let versions = namespace.failover_history.iter().map(|(_, it)| *it);
+    let next = versions.filter(|it| version < *it).min();
+    !run.is_running()
+        && !run.execution_info.ended_by_conflict
+        && namespace.is_lossless_since(version)
+        && next.is_some_and(|next| !here.wrote(next))
 }
 
 /// Callbacks of an update that has not been delivered yet would be dropped, and count as delivered. Left out, they come again with it.

@@ -17,6 +17,7 @@ mod runs;
 mod settings;
 mod standalone;
 mod synchronous;
+mod third;
 mod time_skipping;
 mod updates;
 mod workers;

@@ -347,12 +347,6 @@ impl Log {
     }
 }
 
-/// Whether the active cluster has every write that was acknowledged under `version`. Any other move
-/// raises the rewind version, and clears the fences.
-pub(super) fn is_lossless_since(namespace: &Namespace, version: FailoverVersion) -> bool {
-    namespace.rewind_version <= version || namespace.is_fenced(version)
-}
-
 /// Whether no move since `version` was forced.
 fn is_agreed_since(namespace: &Namespace, version: FailoverVersion) -> bool {
     namespace.rewind_version <= version || is_witnessed_since(namespace, version)

@@ -12,12 +12,7 @@ use replication_backup_log::{
     times::{self, millisecond_before},
 };
 
-use super::{
-    changes,
-    follower::CLOCK_MARGIN,
-    log::{Log, is_lossless_since},
-    retention,
-};
+use super::{changes, follower::CLOCK_MARGIN, log::Log, retention};
 use crate::{
     cursor,
     deps::BackupDeps,
@@ -153,7 +148,7 @@ fn continued(log: &Log, namespace: &Namespace, chain: &Chain) -> std::result::Re
     }
     // Release 0.6.0 could continue the chain too, and stores unconfirmed writes.
     let is_lossless = log.catalog.manifest.is_exclusive
-        && is_lossless_since(namespace, chain.failover_version.into());
+        && namespace.is_lossless_since(chain.failover_version.into());
     let Some(moved) = cursor::end_of_version(namespace, chain.failover_version) else {
         return Err(Break::MoveMayLoseWrites);
     };

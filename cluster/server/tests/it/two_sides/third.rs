@@ -1,0 +1,60 @@
+//! A third cluster receives each run from its writer, so the runs of one id can arrive out of order.
+
+use proto_messages::temporal::api::enums::v1::EventType;
+use proto_replication::temporal::server::api::adminservice::v1::ReapplyEventsRequest;
+use replication_peer::wire;
+use scenarios_sim::test_env::simulate;
+
+use super::pair::*;
+use crate::{
+    cluster::{register, start_with_worker, stop, until},
+    failovers::expect,
+};
+
+#[tokio::test]
+async fn it_does_not_reapply_the_signal_of_a_run_that_has_only_arrived_late() {
+    simulate();
+    let (west, east) = connected().await;
+    let north = start_with_worker("north", |_| ()).await;
+    for (one, other) in [(&west, &north), (&east, &north), (&north, &east)] {
+        one.connect(other).await;
+    }
+    north.allow(&west, true, false).await;
+    register(&west, "orders", &["west", "east", "north"]).await;
+    east.hears_of(&west).await;
+    north.hears_of(&west).await;
+    let first = west.begin(starting("account")).await;
+    west.signal("account").await;
+    west.work("account", completing()).await;
+    expect(&west, 0, "namespace switchover --to east").await;
+    let mut again = starting("account");
+    again.request_id = "again".into();
+    let second = east.begin(again).await;
+    until("the second run arrives", async || {
+        !north.events("account", &second).await.is_empty()
+    })
+    .await;
+    assert_eq!(north.events("account", &first).await, []);
+    north.connect(&west).await;
+    let mut events = west.events("account", &first).await;
+    until("the first run arrives", async || {
+        north.events("account", &first).await.len() == events.len()
+    })
+    .await;
+    expect(&east, 0, "namespace switchover --to north").await;
+
+    // As the timer task of any standby that has received them in this order.
+    events.retain(|it| it.event_type() == EventType::WorkflowExecutionSignaled);
+    let id = north.node.registry().by_name(&"orders".into()).unwrap();
+    let request = ReapplyEventsRequest {
+        namespace_id: id.id.to_string(),
+        workflow_execution: run("account", &first),
+        events: Some(wire::events_to_blob(&events)),
+    };
+    north.admin().reapply_events(request).await.unwrap();
+
+    let current = north.events("account", "").await;
+    let signals = versions_of(&current, EventType::WorkflowExecutionSignaled);
+    assert!(signals.is_empty(), "{current:#?}");
+    stop([west, east, north]).await;
+}
