@@ -399,8 +399,8 @@ impl FailoverService for Failovers {
         request: Request<MergeNamespaceRequest>,
     ) -> Result<Response<MergeNamespaceResponse>, Status> {
         let message = request.get_ref();
-        let Some(record) = &message.namespace else {
-            return Err(status::invalid_argument("namespace is not set"));
+        let Some(record) = &message.record else {
+            return Err(status::invalid_argument("record is not set"));
         };
         self.shared_namespace(&request, &record.id, &message.cluster_name)
             .await?;

@@ -132,7 +132,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
     }
     if path.ends_with("/MergeNamespace") {
         let mut request = proto_failover::meridian::failover::v1::MergeNamespaceRequest::default();
-        request.namespace.get_or_insert_default().id = id.into();
+        request.record.get_or_insert_default().id = id.into();
         request.cluster_name = cluster.into();
         return request.encode_to_vec();
     }

@@ -26,7 +26,7 @@ pub(super) async fn send(
 ) -> Result<MergeNamespaceResponse, Status> {
     let request = remotes::request(MergeNamespaceRequest {
         cluster_name: remotes.clusters().current_name().to_string(),
-        namespace: Some(stored.update_message()),
+        record: Some(stored.update_message()),
     });
     let mut client = peer::client(remotes, cluster)?;
     Ok(client.merge_namespace(request).await?.into_inner())
