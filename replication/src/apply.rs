@@ -27,6 +27,7 @@ mod backfill;
 mod bare_copy;
 mod base;
 mod buffer_gap;
+mod bystander;
 mod check;
 mod context;
 pub(crate) mod deletion;

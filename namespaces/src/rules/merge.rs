@@ -89,6 +89,15 @@ pub fn merge(
         None => message.clusters().contains(cluster),
     };
     if let Some(stranger) = source.filter(|s| !is_shared_with(s)) {
+        // It was queued before its sender left the namespace.
+        let is_obsolete = |known: &Namespace| {
+            message.clusters().contains(stranger)
+                && task.failover_version <= known.failover_version.get()
+                && task.config_version < known.config_version
+        };
+        if by_id.is_some_and(is_obsolete) {
+            return Ok(Merge::Ignored);
+        }
         return Err(Refusal::NotShared {
             namespace: message.info.name.clone(),
             cluster: stranger.to_string(),

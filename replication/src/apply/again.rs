@@ -14,7 +14,6 @@ use cluster_core::{
     component::schedule::is_superseded_deletion, request::Reapply,
 };
 use cluster_shard::{Shard, Txn};
-use namespaces::Namespace;
 use proto_ids::{
     ClusterName, EventId, FailoverVersion, RunId, RunKey,
     mutant::{self, Mutant},
@@ -35,6 +34,7 @@ use replication_peer::{remotes::request, wire};
 use tonic::{Code, Status};
 
 use super::{
+    bystander,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
     fence, finished_actions, pointer, reopen, status,
@@ -227,6 +227,7 @@ pub(super) async fn pick(
     events: &[HistoryEvent],
     here: &LocalCluster,
 ) -> Result<Option<Reappliable>, ApplyError> {
+    let namespace = txn.namespace().clone();
     let Some(target) = txn.peek(current).await? else {
         return Ok(None);
     };
@@ -240,9 +241,11 @@ pub(super) async fn pick(
     ]
     .contains(&source);
     let facts = pointer::facts(target);
-    let events = Vec::from_iter(events.iter().filter(|event| {
+    let is_new = |event: &&HistoryEvent| {
         !target.has_reapplied(source, event) || mutant::is(Mutant::ReappliedTwice)
-    }));
+    };
+    let has_effect = |event: &&HistoryEvent| !bystander::is_unconfirmed(event, &namespace, here);
+    let events = Vec::from_iter(events.iter().filter(is_new).filter(has_effect));
     let mut followed_under = began_under(target);
     let replaced_by = txn
         .peek(source)
@@ -259,10 +262,10 @@ pub(super) async fn pick(
         None => source,
     };
     let relation = Relation::of(workflow_id.as_str(), source_chain.as_str(), chain.as_str());
-    let namespace = txn.namespace().clone();
     let mut picked = match txn.peek(source).await? {
         Some(run) => {
-            let is_displaced = run.is_displaced() && !has_only_arrived_late(run, &namespace, here);
+            let is_displaced =
+                run.is_displaced() && !bystander::has_only_arrived_late(run, &namespace, here);
             let from = Source {
                 facts: pointer::facts(run),
                 versions: &run.versions,
@@ -300,20 +303,6 @@ pub(super) async fn pick(
             .retain(|event| !is_superseded_deletion(target, event));
     }
     Ok((!picked.is_empty()).then_some(picked))
-}
-
-/// Whether a run became a zombie here only because a later run overtook it on another stream.
-///
-/// The next active cluster had the whole run, since the move lost nothing, so the run has lost to no
-/// other. That cluster itself has no such zombies: a run that it receives late is a late write.
-fn has_only_arrived_late(run: &MutableState, namespace: &Namespace, here: &LocalCluster) -> bool {
-    let version = run.last_version();
-    let versions = namespace.failover_history.iter().map(|(_, it)| *it);
-    let next = versions.filter(|it| version < *it).min();
-    !run.is_running()
-        && !run.execution_info.ended_by_conflict
-        && namespace.is_lossless_since(version)
-        && next.is_some_and(|next| !here.wrote(next))
 }
 
 /// Callbacks of an update that has not been delivered yet would be dropped, and count as delivered. Left out, they come again with it.

@@ -274,6 +274,10 @@ fn a_peer_takes_over_neither_local_namespaces_nor_those_it_does_not_share() {
         matches!(stranger, Err(Refusal::NotShared { .. })),
         "{stranger:?}"
     );
+    let mut former = global.clone();
+    former.clusters.push("north".into());
+    let obsolete = merged(Some(&newer(global.clone())), "north", &former);
+    assert!(matches!(obsolete, Ok(Merge::Ignored)), "{obsolete:?}");
     let stranger = merged(None, "north", &newer(global.clone()));
     assert!(
         matches!(stranger, Err(Refusal::NotShared { .. })),

@@ -64,6 +64,7 @@ impl Follower {
         let has_more = self.follow_changes(log, namespace).await?;
         let mut observation = Observation::of(log);
         observation.has_more = has_more;
+        observation.status.can_continue = can_continue(log);
         if log.catalog.chains().is_empty() {
             let text = "this cluster finds no backup there; all clusters need the same storage";
             observation.error = Some(Error::Unavailable(text.to_owned()));
@@ -140,6 +141,15 @@ impl Follower {
         (self.clock_lead).take_if(|(known, at)| *known <= lead || CLOCK_LEAD_FOR <= at.elapsed());
         self.clock_lead.get_or_insert((lead, Instant::now()));
     }
+}
+
+/// Whether the chain has every change before this cluster's positions. A new standby must wait for that.
+fn can_continue(log: &Log) -> bool {
+    let (cursor, chain) = (log.cursor(), log.catalog.chains().last());
+    let complete = times::from_wire(chain.and_then(|chain| chain.complete_time));
+    !cursor.positions.is_empty()
+        && cursor.positions.iter().all(changes::is_set)
+        && times::from_wire(cursor.needed_time) <= complete
 }
 
 /// After a move, records that this database has stopped writing. The new active cluster

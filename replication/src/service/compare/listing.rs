@@ -1,10 +1,11 @@
 //! Lists the summaries of runs that another cluster compares with its copies.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use cluster_core::{BranchToken, MutableState};
 use cluster_shard::{ReadError, Scrub, Scrubbed, Shard, ShardError};
 use futures::future::try_join_all;
+use namespaces::Namespace;
 use proto_ids::{ClusterName, EventId, FormatLevel, RunKey};
 use proto_replication::meridian::replication::v1::RunStanding;
 use tonic::Status;
@@ -155,7 +156,7 @@ impl ReplicationHost {
         Ok(standing)
     }
 
-    /// Returns true if the run is open or retained, and is not a zombie.
+    /// Returns true if the run is open or retained, unless it is a zombie that its writer accounts for.
     fn is_needed(&self, run: &MutableState) -> bool {
         let namespace = self.deps.registry.by_id(&run.key.namespace_id);
         // Each cluster deletes by its own clock.
@@ -163,8 +164,17 @@ impl ReplicationHost {
             let certain = retention - (retention / 10).min(CLOCK_SKEW_MAX);
             self.now() < run.wall_time(run.execution_info.close_time).plus(certain)
         };
-        !run.execution_info.zombie
-            && (run.is_running() || namespace.is_none_or(|n| is_retained(n.retention)))
+        let info = &run.execution_info;
+        if run.is_running() {
+            // A standby can have an unconfirmed run that its writer has discarded since.
+            let here = self.deps.clusters.current_name();
+            let may_be_unconfirmed =
+                |n: Arc<Namespace>| n.is_fenced(run.last_version()) && !n.is_active_in(&here);
+            return !info.zombie || namespace.is_some_and(may_be_unconfirmed);
+        }
+        // A zombie that has ended normally may only have arrived late, and its writer may have left.
+        !(info.zombie && info.ended_by_conflict)
+            && namespace.is_none_or(|n| is_retained(n.retention))
     }
 
     /// Returns true unless every Meridian peer of the namespace is known to compare branch digests.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use proto_failover::meridian::failover::v1::{
-    CheckStatus, GetClusterFactsRequest, GetStatusRequest, ListHostFilesRequest, PreflightRequest,
-    ProblemKind, Severity,
+    CheckStatus, GetClusterFactsRequest, ListHostFilesRequest, PreflightRequest, ProblemKind,
+    Severity,
 };
 use proto_messages::temporal::api::{
     nexus::v1::endpoint_target::Variant, operatorservice::v1::ListNexusEndpointsRequest,
@@ -102,14 +102,8 @@ pub(super) async fn of_switchover(route: &Route) -> anyhow::Result<Vec<Obstacle>
         Obstacle::new(&check.name, detail)
     }));
     for target in targets.iter().filter(|_| route.namespace.backup.is_some()) {
-        let server = &route.reading.require(target)?.server;
-        let request = GetStatusRequest {
-            namespace: route.namespace.name.clone(),
-            wait: None,
-        };
-        let status = server.failover().get_status(request).await;
-        let problems = status.context(server.cannot("read the status"))?;
-        let problems = problems.into_inner().problems.into_iter();
+        let status = route.reading.require(target)?.status(&route.namespace.name);
+        let problems = status.await?.problems.into_iter();
         let of_backup = problems.filter(|it| it.kind() == ProblemKind::Backup);
         obstacles.extend(of_backup.map(|it| Obstacle::new("backup", it.detail)));
     }

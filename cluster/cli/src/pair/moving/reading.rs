@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
 use futures::future::join_all;
+use proto_failover::meridian::failover::v1::{GetStatusRequest, GetStatusResponse};
 use proto_messages::temporal::{
     api::workflowservice::v1::{DescribeNamespaceRequest, DescribeNamespaceResponse},
     server::api::persistence::v1::ClusterMetadata,
@@ -110,6 +111,16 @@ impl ClusterView {
     /// Returns its record of this namespace, and not of another one with the same name.
     pub fn copy_of(&self, namespace: &Replica) -> Option<&Replica> {
         self.namespace.as_ref().filter(|own| own.id == namespace.id)
+    }
+
+    pub async fn status(&self, namespace: &str) -> anyhow::Result<GetStatusResponse> {
+        let request = GetStatusRequest {
+            namespace: namespace.to_owned(),
+            wait: None,
+        };
+        let response = self.server.failover().get_status(request).await;
+        let response = response.context(self.server.cannot("read the status"))?;
+        Ok(response.into_inner())
     }
 
     /// Whether it is still deleting an earlier copy. It ignores the namespace until then.

@@ -1,5 +1,6 @@
 //! A third cluster receives each run from its writer, so the runs of one id can arrive out of order.
 
+use cluster_server::config::RedirectionPolicy;
 use proto_messages::temporal::api::enums::v1::EventType;
 use proto_replication::temporal::server::api::adminservice::v1::ReapplyEventsRequest;
 use replication_peer::wire;
@@ -15,7 +16,7 @@ use crate::{
 async fn it_does_not_reapply_the_signal_of_a_run_that_has_only_arrived_late() {
     simulate();
     let (west, east) = connected().await;
-    let north = start_with_worker("north", |_| ()).await;
+    let north = start_with_worker("north", |it| it.redirection = RedirectionPolicy::Noop).await;
     for (one, other) in [(&west, &north), (&east, &north), (&north, &east)] {
         one.connect(other).await;
     }

@@ -1,7 +1,7 @@
 //! The evidence on which a move relies: comparisons of the copies, and the status of the active cluster.
 
 use anyhow::{Context, bail};
-use proto_failover::meridian::failover::v1::{AutomaticState, GetStatusRequest, Protection};
+use proto_failover::meridian::failover::v1::{AutomaticState, Protection};
 
 use crate::{
     completeness::{self, Found},
@@ -78,15 +78,23 @@ pub(super) async fn require_nothing_left_in(route: &Route, source: &str) -> anyh
     Ok(())
 }
 
+/// Fails if a switchover would leave a gap in the backup.
+pub(super) async fn require_backup_followers(route: &Route) -> anyhow::Result<()> {
+    let (name, targets) = (&route.namespace.name, route.wanted.targets());
+    for target in targets.iter().filter(|_| route.namespace.backup.is_some()) {
+        let backups = route.reading.require(target)?.status(name).await?.backups;
+        if !backups.iter().any(|backup| backup.can_continue) {
+            bail!(NotYet(format!(
+                "{target} cannot yet continue the backup without a gap"
+            )));
+        }
+    }
+    Ok(())
+}
+
 pub(super) async fn require_protection(route: &Route) -> anyhow::Result<()> {
     let (name, active) = (&route.namespace.name, route.active());
-    let request = GetStatusRequest {
-        namespace: name.clone(),
-        wait: None,
-    };
-    let response = active.server.failover().get_status(request).await;
-    let response = response.context(active.server.cannot("read the status"))?;
-    let mut all = response.into_inner().namespaces.into_iter();
+    let mut all = active.status(name).await?.namespaces.into_iter();
     let Some(status) = all.find(|it| it.active_cluster == active.name) else {
         bail!(NotYet(format!(
             "{} does not show {name} as active",

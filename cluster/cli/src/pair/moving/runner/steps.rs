@@ -162,6 +162,13 @@ impl StepRunner<'_> {
         if self.is_blocked_by(found) {
             return Ok(Round::Blocked);
         }
+        if !self.args.accept.iter().any(|check| check == "backup") {
+            copies::require_backup_followers(route).await?;
+        }
+        // After a takeover, a target can have unconfirmed writes, until verification discards them.
+        for target in route.wanted.targets() {
+            copies::require_nothing_left_in(route, target).await?;
+        }
         let target = &route.wanted.targets()[0];
         let request = StartOperationRequest {
             namespace: route.namespace.name.clone(),
