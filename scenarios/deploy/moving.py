@@ -33,10 +33,17 @@ class Move:
 
     def run(self, code: int, options: str = "") -> Any:
         line = f"namespace move -n orders --from-pair {self.old.pair} --to-pair {self.new.pair} --max-pause 20s --timeout 3m -o json {options}"
-        result = subprocess.run([MERIDIAN, *line.split()], capture_output=True, text=True, timeout=600, check=False)
+        result = subprocess.run([MERIDIAN, *line.split()], capture_output=True, text=True, timeout=3_600, check=False)
         assert result.returncode == code, f"{options}: {result.returncode}\n{result.stdout}{result.stderr}"
         print(f"ok: move {options} exited with {code}")
         return json.loads(result.stdout)
+
+    def connect(self) -> None:
+        """Does the steps with which the pairs begin to trust each other."""
+        self.run(5)
+        self.copy_folders()
+        stop(self.old.running["gateway"])
+        self.old.start("gateway")
 
     def copy_folders(self) -> None:
         for pair in (self.new, self.old):

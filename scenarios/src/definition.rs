@@ -490,6 +490,11 @@ impl Drill {
         )
     }
 
+    /// Whether a step moves the namespace to another pair.
+    pub fn moves_namespace(&self) -> bool {
+        (self.steps.iter()).any(|step| matches!(step.action, Action::Move(_)))
+    }
+
     /// The clusters clients call first.
     pub fn client_sides(&self) -> &[String] {
         or_all(&self.workload.clients, &self.world.clusters)

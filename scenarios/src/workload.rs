@@ -9,6 +9,7 @@ mod interventions;
 mod mix;
 mod neighbours;
 mod probe;
+mod redirects;
 mod running;
 mod schedules;
 mod shared;
@@ -39,6 +40,7 @@ pub(crate) use shared::{start_as, start_request};
 pub(crate) use workers::Workers;
 
 use neighbours::{Neighbours, calls};
+use redirects::Redirects;
 
 use crate::{
     definition::{Drill, Kind},
@@ -144,7 +146,14 @@ impl Workload {
             .await?;
         }
         let workers = Workers::start(drill, world, &sides, oracle)?;
-        let traffic = Arc::new(Traffic::new(drill, sides.clone(), oracle.clone()));
+        let (stop_probes, mut probes) = (CancellationToken::new(), JoinSet::new());
+        let mut called = sides.clone();
+        if drill.moves_namespace() {
+            let redirects = Redirects::new(&sides).await?;
+            called.clone_from(&redirects.sides);
+            probes.spawn(redirects.run(stop_probes.clone()));
+        }
+        let traffic = Arc::new(Traffic::new(drill, called, oracle.clone()));
         traffic.open_carts().await?;
         let mut loops = traffic.clone().run();
         if drill.workload.effects {
@@ -152,12 +161,10 @@ impl Workload {
             let application = effects::Application::start(world, oracle.clone(), stop).await?;
             loops.spawn(application.run());
         }
-        let stop_probes = CancellationToken::new();
         let pace = match world.machine.simulation() {
             Some(_) => probe::Pace::LOOSE,
             None => probe::Pace::CLOSE,
         };
-        let mut probes = JoinSet::new();
         let neighbours = Arc::new(Mutex::default());
         if drill.workload.neighbours > 0 {
             let (count, longest) = (drill.workload.neighbours, neighbours.clone());

@@ -200,6 +200,19 @@ impl Connections {
         Ok(())
     }
 
+    /// Returns a handle on the same channels that [`Self::redirect`] can change on its own.
+    pub fn detached(&self) -> anyhow::Result<Self> {
+        let original = self.clone();
+        let open = move || Ok(original.shared.channels.read().clone());
+        Self::new(self.addresses(), self.metadata(), Box::new(open))
+    }
+
+    /// Sends further calls over the channels of `other`.
+    pub fn redirect(&self, other: &Self) {
+        let channels = other.shared.channels.read().clone();
+        *self.shared.channels.write() = channels;
+    }
+
     /// The addresses, for messages.
     pub fn addresses(&self) -> String {
         self.shared.addresses.clone()

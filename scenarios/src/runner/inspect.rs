@@ -66,7 +66,7 @@ impl Inspection {
                     || !drill.world.homes().contains(&cluster.name)
                     || never_returns(&drill.steps, &cluster.name)
                     // A move deletes the copies that it leaves.
-                    || drill.steps.iter().any(|step| matches!(step.action, Action::Move(_)))
+                    || drill.moves_namespace()
                     || drill.steps.iter().any(|step| loses(&step.action)),
                 leaps: drill.outlives_retention(),
             })

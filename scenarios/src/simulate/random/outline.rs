@@ -47,6 +47,9 @@ const WORKLOAD: [(&str, &[&str]); 13] = [
 /// indefinitely for a child that was lost with it, and no checker excuses its last settings.
 const WORKLOAD_WITH_LOSS: [(&str, &str); 2] = [("mix", r#"["echo"]"#), ("all_rpcs", "false")];
 
+/// The same for a move, which stops for the Nexus endpoint of these calls.
+const WORKLOAD_WITH_MOVES: [(&str, &str); 1] = [("all_rpcs", "false")];
+
 const BACKUP_FAULTS: [Option<&str>; 8] = [
     None,
     None,
@@ -289,8 +292,10 @@ impl Outline {
         };
         let workload = WORKLOAD.iter().zip(self.workload);
         let workload = workload.map(|((key, _), drawn)| {
-            let mut fixed = WORKLOAD_WITH_LOSS.iter().filter(|_| ending.is_some());
-            let value = fixed
+            let with_loss = WORKLOAD_WITH_LOSS.iter().filter(|_| ending.is_some());
+            let with_moves = WORKLOAD_WITH_MOVES.iter().filter(|_| self.moves.is_some());
+            let value = with_loss
+                .chain(with_moves)
                 .find(|(name, _)| name == key)
                 .map_or(drawn, |(_, v)| v);
             format!("{key} = {value}\n")

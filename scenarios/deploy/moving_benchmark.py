@@ -1,0 +1,112 @@
+"""Moves a large namespace between two generated pairs on PostgreSQL, and back, under a stock SDK.
+
+Usage: moving_benchmark.py [RUNS]. It prints the rate of the copy, the write pauses, and the latency of
+another namespace in the old pair. It fails if a call fails, or if a write is lost or doubled.
+"""
+
+import json
+import statistics
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Any
+
+from scenarios.deploy.application import entries
+from scenarios.deploy.guide import certificate, profile
+from scenarios.deploy.hosts import BRIDGE, SUBNET, Network
+from scenarios.deploy.moving import APPLICATION, GATEWAY, Move, SecondPair
+from scenarios.deploy.running_pair import RunningPair
+from scenarios.deploy.sandbox import meridian, run, sandbox, wait_for
+from scenarios.harness.postgres import Postgres, postgres_server
+
+SITES = ("west", "east", "north", "south")
+NEIGHBOUR = "-n reports -w w2 --rate 20 --warmup 1s --duration 10s --workflow-pollers 8 --activity-pollers 4"
+
+
+def start_databases(network: Network) -> Postgres:
+    folder = network.box.folder
+    options = f"-c listen_addresses=127.0.0.1,{BRIDGE} -c max_connections=400 -c shared_buffers=1GB"
+    server = network.box.stack.enter_context(postgres_server(folder, 5432, options))
+    for site in SITES:
+        server.create(site)
+    with (folder / "postgres/pg_hba.conf").open("a") as rules:
+        rules.write(f"host all all {SUBNET}.0/24 trust\n")
+    server.query("west", "SELECT pg_reload_conf()")
+    return server
+
+
+def databases(*sites: str) -> str:
+    return " ".join(f"--database {site}=postgres://meridian@{BRIDGE}/{site}?sslmode=disable" for site in sites)
+
+
+def bench(pair: RunningPair, options: str) -> Any:
+    report = meridian(f"bench --address {GATEWAY} {certificate(pair.pair, 'client')} -o json {options}")
+    [section] = json.loads(report)["sections"]
+    assert section["errors"] == [], section
+    return section
+
+
+def neighbours_start(pair: RunningPair) -> dict[str, Any]:
+    [start] = (step for step in bench(pair, NEIGHBOUR)["steps"] if step["step"] == "start")
+    return dict(start)
+
+
+def median_latency(samples: list[dict[str, Any]]) -> dict[str, float]:
+    return {key: statistics.median(it[key] for it in samples) for key in ("p50_ms", "p99_ms")}
+
+
+def switchover_pauses(pair: RunningPair) -> list[int]:
+    pauses = []
+    for source, target in (("west", "east"), ("east", "west")):
+        command = f"namespace switchover -n orders --to {target} -o json {profile(pair.pair, source)}"
+        pauses.append(json.loads(wait_for(f"a switchover to {target}", partial(meridian, command)))["pause_ms"])
+    wait_for("the pair is armed again", lambda: meridian(f"pair apply --dir {pair.pair}"))
+    return pauses
+
+
+def move_beside_neighbour(move: Move) -> dict[str, Any]:
+    def timed() -> tuple[Any, float]:
+        began = time.monotonic()
+        return move.run(0), time.monotonic() - began
+
+    with ThreadPoolExecutor(1) as threads:
+        moving, samples = threads.submit(timed), []
+        while not moving.done():
+            samples.append(neighbours_start(move.old))
+    report, seconds = moving.result()
+    assert report["state"] == "moved", report
+    return {"seconds": round(seconds, 1), "pause_ms": report["pause_ms"], "neighbour": median_latency(samples)}
+
+
+def main(wanted_runs: str = "100000") -> None:
+    with sandbox() as box:
+        network = Network(box)
+        server = start_databases(network)
+        old = RunningPair(network, f"-n reports {databases('west', 'east')}")
+        old.install()
+        new = SecondPair(network, old, databases("north", "south"))
+        new.install()
+        move = Move(old, new)
+        move.connect()
+        wait_for("the gateway works", lambda: meridian(f"namespace describe -n orders --address {GATEWAY} {certificate(old.pair, 'client')}"))
+        runs = bench(old, f"-n orders -w w2 --warmup 0s --duration 9m --workflows {wanted_runs}")["total_workflows"]
+
+        record = box.write("record", "")
+        arguments = (record, GATEWAY, old.pair / "client")
+        client = box.start("application", *APPLICATION, "run", *arguments)
+        wait_for("the application works", lambda: entries(record, "payment"))
+        figures = {"runs": runs, "switchover_pauses_ms": switchover_pauses(old)}
+        figures["neighbour_before"] = median_latency([neighbours_start(old) for _ in range(3)])
+        figures["move"] = move_beside_neighbour(move)
+        figures["runs_per_second"] = round(runs / figures["move"]["seconds"])
+        for site in ("north", "south"):
+            assert runs <= int(server.query(site, "SELECT count(*) FROM run")), site
+        figures["back_pause_ms"] = move.run(0, "--back")["pause_ms"]
+        assert entries(record, "failed") == [] and client.poll() is None, entries(record, "failed")
+        print(run(*APPLICATION, "verify", *arguments))
+        print(json.dumps(figures, indent=2))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
