@@ -83,7 +83,9 @@ def main(wanted_runs: str = "100000") -> None:
     with sandbox() as box:
         network = Network(box)
         server = start_databases(network)
-        old = RunningPair(network, f"-n reports {databases('west', 'east')}")
+        old = RunningPair(network, databases("west", "east"))
+        old.describe('\n[[namespace]]\nname = "reports"\nprotection = "automatic"\n')
+        old.steps("apply")
         old.install()
         new = SecondPair(network, old, databases("north", "south"))
         new.install()

@@ -93,6 +93,20 @@ impl ShardSource {
         self.hydrate(row, cluster).await.is_ok()
     }
 
+    /// Whether a standby would relay a write of a fenced version to another standby. If the write is
+    /// unconfirmed, the two would keep giving it back to each other after each has discarded it.
+    fn would_spread_unconfirmed(
+        &self,
+        namespace: &Namespace,
+        version: FailoverVersion,
+        cluster: &str,
+    ) -> bool {
+        namespace.is_fenced(version) && namespace.active_cluster.as_str() != cluster && {
+            let here = self.clusters.current_name();
+            !namespace.is_active_in(&here) && self.clusters.cluster_of(version) != here
+        }
+    }
+
     async fn message(
         &self,
         row: &QueuedTask,
@@ -104,7 +118,9 @@ impl ShardSource {
         let Some(namespace) = namespace.filter(|n| n.lives_in(&cluster.into())) else {
             return Ok(None);
         };
-        if is_left_over(&namespace, &self.clusters.current_name()) {
+        if is_left_over(&namespace, &self.clusters.current_name())
+            || self.would_spread_unconfirmed(&namespace, row.task.version, cluster)
+        {
             return Ok(None);
         }
         if self.held.must_hold(&namespace) {
