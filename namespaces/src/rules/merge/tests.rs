@@ -276,7 +276,11 @@ fn a_peer_takes_over_neither_local_namespaces_nor_those_it_does_not_share() {
     );
     let mut former = global.clone();
     former.clusters.push("north".into());
-    let obsolete = merged(Some(&newer(global.clone())), "north", &former);
+    let later = Namespace {
+        config_version: former.config_version + 1,
+        ..global.clone()
+    };
+    let obsolete = merged(Some(&later), "north", &former.update_message());
     assert!(matches!(obsolete, Ok(Merge::Ignored)), "{obsolete:?}");
     let stranger = merged(None, "north", &newer(global.clone()));
     assert!(
