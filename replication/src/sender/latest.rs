@@ -4,8 +4,6 @@
 //! rely on later rows. A standby that confirms such a row must have its write, so it gets the later
 //! events now.
 
-use std::time::Duration;
-
 use cluster_core::{MutableState, Task, TaskKind, VersionItem};
 use cluster_shard::{QueuedTask, Shard};
 use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
@@ -19,7 +17,6 @@ use crate::resend::resend_last_batch;
 
 /// How often the run is read before the sender backs off.
 const ATTEMPTS: usize = 4;
-const WRITE_BEHIND_WAIT: Duration = Duration::from_secs(1);
 
 /// Whether `message` may be missing the write for which `row` was queued.
 pub(super) fn is_superseded(row: &QueuedTask, message: Option<&ReplicationTask>) -> bool {
@@ -46,13 +43,12 @@ pub(super) async fn message(
     shard: &Shard,
     row: &QueuedTask,
 ) -> Result<Option<ReplicationTask>, SourceError> {
-    let keeps_changing = || SourceError::Unavailable("the run keeps changing".to_owned());
-    let mut failure = keeps_changing();
     // The events since the row may not fit one message, so only the first attempt has them all.
     let mut since = last_event(row);
     for _ in 0..ATTEMPTS {
         let since = since.take();
-        let read = shard.read(&row.run, |run| last_events(run, since));
+        // The last event is often the start of a workflow task, which is written behind.
+        let read = shard.read_stored(&row.run, |run| last_events(run, since));
         let Some(Some((task, last))) = hydrate::present(read.await)? else {
             return Ok(None);
         };
@@ -60,25 +56,19 @@ pub(super) async fn message(
             task,
             ..row.clone()
         };
-        match hydrate::message(shard, &row, true).await {
-            Ok(Some(message)) if ends_branch(&message, last) => return Ok(Some(message)),
+        match hydrate::message(shard, &row, true).await? {
+            Some(message) if ends_branch(&message, last) => return Ok(Some(message)),
             // A deletion has removed the events, and was interrupted before it removed the run. It
             // cannot continue while the namespace waits for this row, so a retry would never end.
-            Ok(Some(message))
-                if message.task_type() == ReplicationTaskType::DeleteExecutionTask =>
-            {
+            Some(message) if message.task_type() == ReplicationTaskType::DeleteExecutionTask => {
                 return Ok(Some(message));
             }
-            Ok(_) => failure = keeps_changing(),
-            // The last event may be write-behind state from before responses began to wait.
-            Err(stuck @ SourceError::Stuck(_)) => {
-                failure = stuck;
-                tokio::time::sleep(WRITE_BEHIND_WAIT).await;
-            }
-            Err(error) => return Err(error),
+            _ => {}
         }
     }
-    Err(failure)
+    Err(SourceError::Unavailable(
+        "the run keeps changing".to_owned(),
+    ))
 }
 
 /// Returns the task for the events after `since` if they are few, and otherwise for the last batch.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use proto_messages::temporal::api::{enums::v1::EventType, workflowservice::v1 as api};
 use scenarios_sim::test_env::simulate;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{
     assert_unconfirmed,
@@ -121,5 +122,35 @@ async fn a_takeover_delivers_the_signal_that_was_buffered_behind_a_repeated_task
     let events = task.history.unwrap().events;
     let signals = versions_of(&events, EventType::WorkflowExecutionSignaled);
     assert_eq!(signals.len(), 1);
+    stop([west, east]).await;
+}
+
+/// A busy stream reads a signal's row only when the signal is history, and the next task has started.
+#[tokio::test]
+async fn a_start_that_is_not_stored_yet_does_not_stall_a_busy_stream() {
+    simulate();
+    let (west, east) = synchronous().await;
+
+    let order = async |number: usize| {
+        let id = format!("order-{number}");
+        let (mut task, _) = tokio::join!(west.task(&id), west.begin(starting(&id)));
+        let began = Instant::now();
+        for _ in 0..3 {
+            let complete = async {
+                sleep(Duration::from_millis(2)).await;
+                west.answer(completion(&task)).await;
+            };
+            (task, (), ()) = tokio::join!(west.task(&id), west.signal(&id), complete);
+        }
+        began.elapsed()
+    };
+
+    let times = join_all((0..8).map(order)).await;
+
+    // In simulated time.
+    assert!(
+        times.iter().all(|it| *it < Duration::from_millis(500)),
+        "{times:?}"
+    );
     stop([west, east]).await;
 }
