@@ -454,20 +454,7 @@ impl Drill {
             .chain(self.world.other_stores.keys())
             .try_for_each(|name| self.known(name))?;
         for step in &self.steps {
-            if let Action::Switchover { meanwhile, at, .. } = &step.action {
-                anyhow::ensure!(
-                    meanwhile.is_some() == at.is_some(),
-                    "`meanwhile` and `at` must be given together; `at` is the switchover phase \
-                     in which `meanwhile` starts"
-                );
-            }
-            if let Action::Move(step) = &step.action {
-                anyhow::ensure!(!step.to.is_empty(), "`to` must name a cluster");
-                anyhow::ensure!(
-                    step.at.is_some() || step.meanwhile.is_none(),
-                    "`meanwhile` needs `at`"
-                );
-            }
+            step.action.check_phase()?;
             for name in step.action.clusters() {
                 self.known(name)
                     .with_context(|| format!("step {:?}", step.describe()))?;
@@ -488,11 +475,6 @@ impl Drill {
                 .map(|n| format!("; did you mean {n:?}?"))
                 .unwrap_or_default()
         )
-    }
-
-    /// Whether a step moves the namespace to another pair.
-    pub fn moves_namespace(&self) -> bool {
-        (self.steps.iter()).any(|step| matches!(step.action, Action::Move(_)))
     }
 
     /// The clusters clients call first.

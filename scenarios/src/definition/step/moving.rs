@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::Action;
-use crate::definition::Span;
+use crate::definition::{Drill, Span};
 
 /// One run of `meridian namespace move`.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -45,6 +45,13 @@ pub enum MovePhase {
     Removed,
     /// They have begun to delete their copies.
     Dropped,
+}
+
+impl Drill {
+    /// Whether a step moves the namespace to another pair.
+    pub fn moves_namespace(&self) -> bool {
+        (self.steps.iter()).any(|step| matches!(step.action, Action::Move(_)))
+    }
 }
 
 impl MoveStep {

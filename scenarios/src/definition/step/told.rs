@@ -4,6 +4,26 @@ use super::{Action, BufferedSignalsStep, Flow, OverloadStep};
 use crate::definition::World;
 
 impl Action {
+    /// Checks the keys of a step that another one can interrupt.
+    pub(in crate::definition) fn check_phase(&self) -> anyhow::Result<()> {
+        match self {
+            Self::Switchover { meanwhile, at, .. } => anyhow::ensure!(
+                meanwhile.is_some() == at.is_some(),
+                "`meanwhile` and `at` must be given together; `at` is the switchover phase in \
+                 which `meanwhile` starts"
+            ),
+            Self::Move(step) => {
+                anyhow::ensure!(!step.to.is_empty(), "`to` must name a cluster");
+                anyhow::ensure!(
+                    step.at.is_some() || step.meanwhile.is_none(),
+                    "`meanwhile` needs `at`"
+                );
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     /// The clusters it names.
     pub fn clusters(&self) -> Vec<&str> {
         match self {
