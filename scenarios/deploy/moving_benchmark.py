@@ -43,7 +43,8 @@ def databases(*sites: str) -> str:
 def bench(pair: RunningPair, options: str) -> Any:
     report = meridian(f"bench --address {GATEWAY} {certificate(pair.pair, 'client')} -o json {options}")
     [section] = json.loads(report)["sections"]
-    assert section["errors"] == [], section
+    # The benchmark cancels its workers' polls at its end.
+    assert [it for it in section["errors"] if it["call"] != "Poll"] == [], section
     return section
 
 
