@@ -225,15 +225,16 @@ class Lifecycle:
         self.require_rejected(old, "operator")
 
     def require_phase_waits_for(self, host: str, old_file: Path, folder: str) -> None:
-        installed = Path(shutil.copy(old_file, self.hosts[host].home / folder))
-
-        def is_only_step() -> bool:
-            require_failure(f"pair rotate --ca --dir {self.pair}", 5, f"in this order:\n  {step}\n  client:")
+        def has_steps(of_hosts: str) -> bool:
+            require_failure(f"pair rotate --ca --dir {self.pair}", 5, f"in this order:\n{of_hosts}  client:")
             return True
 
+        # A host that is about to load the new file would show the same step.
+        wait_for("every host has the new files", lambda: has_steps(""))
+        installed = Path(shutil.copy(old_file, self.hosts[host].home / folder))
         name = self.hosts[host].name if folder == "witness" else self.hosts[host].address
         step = f"{folder}: copy {self.pair}/{folder} to {name}; no restart is needed"
-        wait_for(f"only {host} has an old file", is_only_step)
+        wait_for(f"only {host} has an old file", lambda: has_steps(f"  {step}\n"))
         require_failure(f"pair rotate --clients-updated --timeout 1s --dir {self.pair}", 5, "has not begun")
         shutil.copy(self.pair / folder / installed.name, installed)
 
