@@ -43,8 +43,7 @@ def databases(*sites: str) -> str:
 def bench(pair: RunningPair, options: str) -> Any:
     report = meridian(f"bench --address {GATEWAY} {certificate(pair.pair, 'client')} -o json {options}")
     [section] = json.loads(report)["sections"]
-    # The benchmark cancels its workers' polls at its end.
-    assert [it for it in section["errors"] if it["call"] != "Poll"] == [], section
+    assert section["errors"] == [], section
     return section
 
 

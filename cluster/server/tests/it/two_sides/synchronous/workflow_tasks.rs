@@ -137,6 +137,8 @@ async fn a_start_that_is_not_stored_yet_does_not_stall_a_busy_stream() {
         let began = Instant::now();
         for _ in 0..3 {
             let complete = async {
+                // In simulated time, after the signal's commit and before the stream reads its row.
+                // Any call that shows the signal would wait until that row is confirmed.
                 sleep(Duration::from_millis(2)).await;
                 west.answer(completion(&task)).await;
             };
