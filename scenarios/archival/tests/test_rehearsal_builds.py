@@ -43,11 +43,11 @@ class Pinned(Common):
 
 @workflow.defn(name="Rare")
 class ImpatientRare:
-    """Contradicts no event, but ends at the first task that it does not replay."""
+    """Contradicts no event, but ends where the original waits."""
 
     @workflow.run
     async def run(self):
-        await workflow.wait_condition(lambda: not workflow.unsafe.is_replaying())
+        pass
 
 
 def worker(client, build, workflows):
