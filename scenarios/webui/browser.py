@@ -134,11 +134,16 @@ class Browser:
                 return element
         return None
 
+    def _click(self, element: WebElement) -> None:
+        # The driver would leave an element at the top edge, where the page's header covers it.
+        self.driver.execute_script("arguments[0].scrollIntoView({block: 'center', behavior: 'instant'})", element)
+        element.click()
+
     def click(self, css: str, text: str = ""):
         def clicked():
             element = self.find(css, text)
             if element and element.is_enabled():
-                element.click()
+                self._click(element)
                 return True
 
         self.until(clicked, f"a click on {css} {text}")
@@ -146,7 +151,7 @@ class Browser:
     def type(self, css: str, text: str):
         def typed():
             if element := self.find(css):
-                element.click()
+                self._click(element)
                 element.send_keys(Keys.CONTROL, "a")
                 element.send_keys(Keys.DELETE)
                 element.send_keys(text)
