@@ -2,13 +2,17 @@
 
 Usage: moving_benchmark.py [RUNS]. It prints the rate of the copy, the write pauses, and the latency of
 another namespace in the old pair. It fails if a call fails, or if a write is lost or doubled.
+During the move, each pair has half of the CPUs, for its processes and its PostgreSQL server. The clients share the old pair's.
 """
 
 import json
+import os
 import statistics
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -20,24 +24,46 @@ from scenarios.deploy.running_pair import RunningPair
 from scenarios.deploy.sandbox import meridian, run, sandbox, wait_for
 from scenarios.harness.postgres import Postgres, postgres_server
 
-SITES = ("west", "east", "north", "south")
-NEIGHBOUR = "-n reports -w w2 --rate 20 --warmup 1s --duration 10s --workflow-pollers 8 --activity-pollers 4"
+OLD_SITES, NEW_SITES = ("west", "east"), ("north", "south")
+NEIGHBOUR = "-n reports -w w2 --rate 5 --warmup 1s --duration 20s --workflow-pollers 8 --activity-pollers 4"
 
 
-def start_databases(network: Network) -> Postgres:
-    folder = network.box.folder
-    options = f"-c listen_addresses=127.0.0.1,{BRIDGE} -c max_connections=400 -c shared_buffers=1GB"
-    server = network.box.stack.enter_context(postgres_server(folder, 5432, options))
-    for site in SITES:
+def start_databases(network: Network, port: int, sites: tuple[str, str]) -> Postgres:
+    network.box.folder.chmod(0o755)
+    folder = network.box.folder / f"databases-{port}"
+    folder.mkdir()
+    options = f"-c listen_addresses=127.0.0.1,{BRIDGE} -c max_connections=200 -c shared_buffers=1GB"
+    server = network.box.stack.enter_context(postgres_server(folder, port, options))
+    for site in sites:
         server.create(site)
     with (folder / "postgres/pg_hba.conf").open("a") as rules:
         rules.write(f"host all all {SUBNET}.0/24 trust\n")
-    server.query("west", "SELECT pg_reload_conf()")
+    server.query(sites[0], "SELECT pg_reload_conf()")
     return server
 
 
-def databases(*sites: str) -> str:
-    return " ".join(f"--database {site}=postgres://meridian@{BRIDGE}/{site}?sslmode=disable" for site in sites)
+def databases(server: Postgres, sites: tuple[str, str]) -> str:
+    return " ".join(f"--database {site}=postgres://meridian@{BRIDGE}:{server.port}/{site}?sslmode=disable" for site in sites)
+
+
+def confine(pid: int, cpus: list[int]) -> None:
+    """Moves a process and its descendants to these CPUs. Their later threads and children inherit that."""
+    with suppress(ProcessLookupError, FileNotFoundError):
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            os.sched_setaffinity(int(thread), cpus)
+    children = subprocess.run(["pgrep", "--parent", str(pid)], capture_output=True, text=True, check=False)
+    for child in children.stdout.split():
+        confine(int(child), cpus)
+
+
+def divide_cpus(old_server: Postgres, new: RunningPair, new_server: Postgres) -> None:
+    cpus = sorted(os.sched_getaffinity(0))
+    half = len(cpus) // 2
+    assert half > 0, "each pair needs a CPU"
+    for pid in (os.getpid(), old_server.pid):
+        confine(pid, cpus[:half])
+    for pid in (new_server.pid, *(process.pid for process in new.running.values())):
+        confine(pid, cpus[half:])
 
 
 def bench(pair: RunningPair, options: str) -> Any:
@@ -47,8 +73,16 @@ def bench(pair: RunningPair, options: str) -> Any:
     return section
 
 
+def fill(pair: RunningPair, wanted_runs: int) -> int:
+    runs = 0
+    while runs < wanted_runs:
+        runs += bench(pair, f"-n orders -w w2 --warmup 0s --duration 2m --workflows {wanted_runs - runs}")["total_workflows"]
+        print(f"{runs} runs are complete")
+    return runs
+
+
 def neighbours_start(pair: RunningPair) -> dict[str, Any]:
-    [start] = (step for step in bench(pair, NEIGHBOUR)["steps"] if step["step"] == "start")
+    [start] = (step for step in bench(pair, NEIGHBOUR)["steps"] if step["step"] == "start call")
     return dict(start)
 
 
@@ -82,17 +116,18 @@ def move_beside_neighbour(move: Move) -> dict[str, Any]:
 def main(wanted_runs: str = "100000") -> None:
     with sandbox() as box:
         network = Network(box)
-        server = start_databases(network)
-        old = RunningPair(network, databases("west", "east"))
+        old_server, new_server = start_databases(network, 5432, OLD_SITES), start_databases(network, 5433, NEW_SITES)
+        old = RunningPair(network, databases(old_server, OLD_SITES))
         old.describe('\n[[namespace]]\nname = "reports"\nprotection = "automatic"\n')
         old.steps("apply")
         old.install()
-        new = SecondPair(network, old, databases("north", "south"))
+        new = SecondPair(network, old, databases(new_server, NEW_SITES))
         new.install()
         move = Move(old, new)
         move.connect()
         wait_for("the gateway works", lambda: meridian(f"namespace describe -n orders --address {GATEWAY} {certificate(old.pair, 'client')}"))
-        runs = bench(old, f"-n orders -w w2 --warmup 0s --duration 9m --workflows {wanted_runs}")["total_workflows"]
+        runs = fill(old, int(wanted_runs))
+        divide_cpus(old_server, new, new_server)
 
         record = box.write("record", "")
         arguments = (record, GATEWAY, old.pair / "client")
@@ -102,8 +137,8 @@ def main(wanted_runs: str = "100000") -> None:
         figures["neighbour_before"] = median_latency([neighbours_start(old) for _ in range(3)])
         figures["move"] = move_beside_neighbour(move)
         figures["runs_per_second"] = round(runs / figures["move"]["seconds"])
-        for site in ("north", "south"):
-            assert runs <= int(server.query(site, "SELECT count(*) FROM run")), site
+        for site in NEW_SITES:
+            assert runs <= int(new_server.query(site, "SELECT count(*) FROM run")), site
         figures["back_pause_ms"] = move.run(0, "--back")["pause_ms"]
         assert entries(record, "failed") == [] and client.poll() is None, entries(record, "failed")
         print(run(*APPLICATION, "verify", *arguments))
