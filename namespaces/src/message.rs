@@ -122,6 +122,7 @@ fn attributes(
         suspect_versions: namespace.suspect_versions.to_wire(),
         rewind_version: Some(namespace.rewind_version.get()),
         fenced_versions: namespace.fences.to_wire(),
+        lossless_since: namespace.fences.lossless_since_to_wire(),
         receipts: namespace.receipts.to_wire(),
         deleted_at: None,
     }

@@ -19,6 +19,7 @@ use schema_store::namespace::NamespaceRecord;
 use crate::{
     copy::{CopyRow, NamespaceCopy},
     deployment_records::{DeploymentRecords, RecordId},
+    fences::Fences,
     namespace::{Archival, Deletion, Namespace},
     pause::StoredPause,
     rules::{ReplicatedDeletion, ShadowedEndpoints, settings, task_queue},
@@ -96,6 +97,8 @@ struct Row {
     copy: Option<CopyRow>,
     #[prost(message, repeated, tag = "35")]
     receipts: Vec<proto_messages::meridian::record::v1::NamespaceReceipt>,
+    #[prost(int64, optional, tag = "36")]
+    lossless_since: Option<i64>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -189,6 +192,7 @@ impl Namespace {
             suspect_versions: self.suspect_versions.to_wire(),
             rewind_version: self.rewind_version.get(),
             fenced_versions: self.fences.to_wire(),
+            lossless_since: self.fences.lossless_since_to_wire(),
             receipts: self.receipts.to_wire(),
             copy: self.copy.as_ref().map(CopyRow::from),
             deployment_records: self.deployment_records.to_row(),
@@ -250,7 +254,7 @@ impl Namespace {
             .into(),
             suspect_versions: row.suspect_versions.into_iter().collect(),
             rewind_version: FailoverVersion::new(row.rewind_version),
-            fences: row.fenced_versions.into_iter().collect(),
+            fences: Fences::from_wire(row.fenced_versions, row.lossless_since),
             receipts: row.receipts.into(),
             copy: row.copy.map(NamespaceCopy::from),
             worker_versioning: std::mem::take(&mut task_queues.versioning),
@@ -329,7 +333,7 @@ mod tests {
             },
             suspect_versions: [("west".to_owned(), 101)].into_iter().collect(),
             rewind_version: FailoverVersion::new(102),
-            fences: [1, 101].into_iter().collect(),
+            fences: Fences::from_wire([1, 101], Some(0)),
             receipts: vec![Default::default()].into(),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),

@@ -177,6 +177,9 @@ impl Applier {
         if let Some(why) = self.refuse_unconfirmed(&at, &incoming).await? {
             return Ok(skipped(why));
         }
+        if Box::pin(self.is_unconfirmed_for_standby(&at, &incoming)).await? {
+            return Ok(skipped("the write was not confirmed before the takeover"));
+        }
         if !matches!(incoming.kind, Kind::Delete)
             && let Some(deletion) = self.covering_deletion(&at, key, claim.highest).await?
         {

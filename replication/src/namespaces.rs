@@ -408,6 +408,7 @@ fn attributes(id: &NamespaceId, mut answer: GetNamespaceResponse) -> NamespaceTa
         suspect_versions: answer.suspect_versions,
         rewind_version: answer.rewind_version,
         fenced_versions: answer.fenced_versions,
+        lossless_since: answer.lossless_since,
         receipts: answer.receipts,
         deleted_at: None,
     }

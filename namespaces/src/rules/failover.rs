@@ -35,7 +35,7 @@ pub(crate) fn fail_over(
     raise(topology, namespace, stamp)?;
     if moved {
         if is_handed_over {
-            namespace.fences = namespace.fences.after_lossless_move(topology, None);
+            namespace.fences = namespace.fences.after_switchover(topology);
         } else {
             namespace.fences = Fences::default();
             namespace.rewind_version = namespace.failover_version;

@@ -198,6 +198,7 @@ impl<'a> Message<'a> {
         namespace.receipts.merge(self.task.receipts.iter().cloned());
         self.merge_suspect_versions(&mut namespace);
         self.merge_rewind_version(&mut namespace, None);
+        namespace.fences = Fences::merged(topology, None, &namespace, self.task);
         if self.task.namespace_operation() == NamespaceOperation::Update {
             Self::join_late(current, &mut namespace);
         }
@@ -224,8 +225,7 @@ impl<'a> Message<'a> {
         }
         if known.failover_version.get() < self.task.failover_version {
             self.apply_failover(&mut namespace);
-            namespace.fences =
-                Fences::merged(topology, known, &namespace, &self.task.fenced_versions);
+            namespace.fences = Fences::merged(topology, Some(known), &namespace, self.task);
             namespace.failover_notification_version = stamp.notification_version;
             let was_writable = known.is_active_in(current) && !known.is_in_planned_handover();
             if was_writable && !namespace.is_active_in(current) {

@@ -6,7 +6,7 @@ use namespaces_keys::{DURABILITY_KEY, DatabasePair, PhaseRecord, SyncPair, SyncP
 use proto_ids::{ClusterName, FormatLevel, Timestamp};
 
 use crate::{
-    Pause,
+    Fences, Pause,
     error::Refusal,
     namespace::Namespace,
     rules::{change::Stamp, directory::Topology, failover, handover},
@@ -127,11 +127,10 @@ impl Transition {
                 match activation {
                     Activation::Announced if !before.is_held_since_restore() => {
                         after.rewind_version = before.rewind_version;
-                        after.fences = before.fences.after_lossless_move(topology, None);
+                        after.fences = before.fences.after_switchover(topology);
                     }
                     Activation::InSync if can_fence(topology, before, to) => {
-                        let taken_over = Some(before.failover_version);
-                        after.fences = before.fences.after_lossless_move(topology, taken_over);
+                        after.fences = Fences::after_takeover(topology, before);
                     }
                     Activation::Requested | Activation::Announced | Activation::InSync => {}
                 }

@@ -22,6 +22,24 @@ use crate::operation::conclusion::Conclusion;
 pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Waits until `cluster` has learned of every failover of the namespace.
+///
+/// A target that has missed one would derive a version below that of existing writes, and would not
+/// know the fences.
+pub(super) async fn require_same_version(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    namespace: &Namespace,
+) -> Result<(), Conclusion> {
+    let known = wait_for_version(remotes, cluster, namespace).await;
+    known.map_err(|cause| {
+        Conclusion::refused(format!(
+            "{cluster} has not learned of the last failover ({}); see `meridian replication status`",
+            cause.message()
+        ))
+    })
+}
+
 /// Repeats the change in the target, which derives the same failover version. Namespace replication
 /// delivers the change too, but later.
 pub(super) async fn announce(
@@ -76,26 +94,35 @@ pub(crate) async fn wait_until_active(
     remotes: &Remotes,
     changed: &Namespace,
 ) -> Result<(), Status> {
-    let mut client = remotes.workflows(&changed.active_cluster)?;
+    sleep(POLL_INTERVAL).await;
+    wait_for_version(remotes, &changed.active_cluster, changed).await
+}
+
+async fn wait_for_version(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    namespace: &Namespace,
+) -> Result<(), Status> {
+    let mut client = remotes.workflows(cluster)?;
     let mut cause = Status::unavailable(format!(
         "no response within {} s",
         CONFIRMATION_TIMEOUT.as_secs()
     ));
     let poll = async {
         loop {
-            sleep(POLL_INTERVAL).await;
             let request = remotes::request(DescribeNamespaceRequest {
-                namespace: changed.name.to_string(),
+                namespace: namespace.name.to_string(),
                 ..Default::default()
             });
             let described = client.describe_namespace(request).await;
             cause = match described.map(|response| response.get_ref().failover_version) {
-                Ok(version) if changed.failover_version.get() <= version => return,
+                Ok(version) if namespace.failover_version.get() <= version => return,
                 Ok(version) => {
                     Status::unavailable(format!("it still has failover version {version}"))
                 }
                 Err(error) => error,
             };
+            sleep(POLL_INTERVAL).await;
         }
     };
     timeout(CONFIRMATION_TIMEOUT, poll).await.map_err(|_| cause)

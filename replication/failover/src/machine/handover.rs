@@ -218,6 +218,7 @@ impl Handover {
         for receiver in self.receivers() {
             receiver.forecast().await?;
             let Receiver { cluster, to, .. } = receiver;
+            announce::require_same_version(&cluster.remotes, to, row.current()).await?;
             super::unconfirmed::await_discarded(cluster, row.current(), to).await?;
         }
         Ok(())

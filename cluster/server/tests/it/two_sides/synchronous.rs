@@ -6,6 +6,7 @@ mod half_reset;
 mod lost_workers;
 mod other_runs;
 mod running;
+mod third;
 mod unconfirmed;
 mod workflow_tasks;
 

@@ -8,13 +8,12 @@ use scenarios_sim::test_env::simulate;
 
 use super::pair::*;
 use crate::{
-    cluster::{register, start_with_worker, stop, until},
+    cluster::{Cluster, register, start_with_worker, stop, until},
     failovers::expect,
 };
 
-#[tokio::test]
-async fn it_does_not_reapply_the_signal_of_a_run_that_has_only_arrived_late() {
-    simulate();
+/// West, east and north, with `orders` active in west. North does not pull from west.
+pub(super) async fn three_clusters() -> [Cluster; 3] {
     let (west, east) = connected().await;
     let north = start_with_worker("north", |it| it.redirection = RedirectionPolicy::Noop).await;
     for (one, other) in [(&west, &north), (&east, &north), (&north, &east)] {
@@ -24,6 +23,30 @@ async fn it_does_not_reapply_the_signal_of_a_run_that_has_only_arrived_late() {
     register(&west, "orders", &["west", "east", "north"]).await;
     east.hears_of(&west).await;
     north.hears_of(&west).await;
+    [west, east, north]
+}
+
+/// Sends the run's signals for reapplication, as does the timer task of any standby that has received
+/// the run late. Returns the versions of the signals that the current run then has.
+pub(super) async fn offer_signals(active: &Cluster, id: &str, run_id: &str) -> Vec<i64> {
+    let mut events = active.events(id, run_id).await;
+    events.retain(|it| it.event_type() == EventType::WorkflowExecutionSignaled);
+    assert_ne!(events, []);
+    let namespace = active.node.registry().by_name(&"orders".into()).unwrap();
+    let request = ReapplyEventsRequest {
+        namespace_id: namespace.id.to_string(),
+        workflow_execution: run(id, run_id),
+        events: Some(wire::events_to_blob(&events)),
+    };
+    active.admin().reapply_events(request).await.unwrap();
+    let current = active.events(id, "").await;
+    versions_of(&current, EventType::WorkflowExecutionSignaled)
+}
+
+#[tokio::test]
+async fn it_does_not_reapply_the_signal_of_a_run_that_has_only_arrived_late() {
+    simulate();
+    let [west, east, north] = three_clusters().await;
     let first = west.begin(starting("account")).await;
     west.signal("account").await;
     west.work("account", completing()).await;
@@ -37,25 +60,13 @@ async fn it_does_not_reapply_the_signal_of_a_run_that_has_only_arrived_late() {
     .await;
     assert_eq!(north.events("account", &first).await, []);
     north.connect(&west).await;
-    let mut events = west.events("account", &first).await;
+    let events = west.events("account", &first).await;
     until("the first run arrives", async || {
         north.events("account", &first).await.len() == events.len()
     })
     .await;
     expect(&east, 0, "namespace switchover --to north").await;
 
-    // As the timer task of any standby that has received them in this order.
-    events.retain(|it| it.event_type() == EventType::WorkflowExecutionSignaled);
-    let id = north.node.registry().by_name(&"orders".into()).unwrap();
-    let request = ReapplyEventsRequest {
-        namespace_id: id.id.to_string(),
-        workflow_execution: run("account", &first),
-        events: Some(wire::events_to_blob(&events)),
-    };
-    north.admin().reapply_events(request).await.unwrap();
-
-    let current = north.events("account", "").await;
-    let signals = versions_of(&current, EventType::WorkflowExecutionSignaled);
-    assert!(signals.is_empty(), "{current:#?}");
+    assert_eq!(offer_signals(&north, "account", &first).await, [0; 0]);
     stop([west, east, north]).await;
 }
