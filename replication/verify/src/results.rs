@@ -207,6 +207,11 @@ impl Results {
             confirmed.clone().count() as i64 + stored.omitted_runs + stored.backfill_runs;
         let passes = self.record.passes.iter();
         let counts = passes.filter_map(|pass| pass.namespaces.get(namespace.id.as_str()));
+        let (checked_runs, pass_checked_runs) = match stored.full_pass_time {
+            0 if stored.needs_backfill => (0, Some(stored.checked_runs)),
+            0 => (0, counts.map(|count| count.checked_runs).max()),
+            _ => (stored.checked_runs, counts.map(|it| it.checked_runs).max()),
+        };
         let recovery = self.own.recovery([namespace]).map(|r| r.description);
         let blocker = recovery.or_else(|| replication_pause::describe(namespace, now));
         let is_blocked = blocker.is_some() || self.obstacle(stored).is_some();
@@ -239,8 +244,8 @@ impl Results {
             is_current,
             is_catching_up,
             full_pass_time: at(stored.full_pass_time).map(time::to_proto),
-            checked_runs: stored.checked_runs,
-            pass_checked_runs: counts.map(|count| count.checked_runs).max().unwrap_or(0),
+            checked_runs,
+            pass_checked_runs: pass_checked_runs.unwrap_or(0),
             differing_runs,
             findings: confirmed
                 .take(FINDINGS_MAX)

@@ -53,6 +53,10 @@ impl Standing {
                 true => backfill.progress.lock().best().lacking.all(),
                 false => 0,
             };
+            // A namespace that needs a backfill has no finished pass, so the field is free.
+            if state.stored.needs_backfill {
+                state.stored.checked_runs = backfill.progress.lock().so_far.compared.all();
+            }
             if state.namespace.is_in_planned_handover()
                 || state.active_in == ActiveIn::Third && state.is_remote_partial
             {
@@ -66,7 +70,8 @@ impl Standing {
             {
                 let (context, progress) = (self.context.clone(), backfill.progress.clone());
                 let (namespace, cluster) = (state.namespace.clone(), &verifier.cluster);
-                let work = run(context, namespace, cluster.clone(), progress);
+                let is_partial = state.is_remote_partial;
+                let work = run(context, namespace, cluster.clone(), is_partial, progress);
                 backfill.job = Some(self.context.spawn(format!("resync-{cluster}-{id}"), work));
             }
         }
@@ -101,8 +106,13 @@ async fn run(
     context: Arc<Context>,
     namespace: Arc<Namespace>,
     cluster: ClusterName,
+    is_partial: bool,
     known: Arc<Mutex<Known>>,
 ) {
+    let _turn = match is_partial {
+        true => Some(context.turn_to_fill(&namespace.id).await),
+        false => None,
+    };
     let Ok(_slot) = context.backfill_slots.acquire().await else {
         return;
     };

@@ -1,11 +1,17 @@
 //! What the verifiers of one host share.
 
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
+
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::{CancellationToken, Env, Metrics, Settings, TaskKind, Tasks, task::Task};
 use namespaces::{Namespace, Registry};
-use proto_ids::{ClusterName, Timestamp};
+use parking_lot::Mutex;
+use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use replication_peer::remotes::Remotes;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, Semaphore};
 
 use super::meters::Meters;
 use crate::{completeness::Check, results::VerificationStore};
@@ -38,6 +44,7 @@ pub(super) struct Context {
     pub deps: ResyncDeps,
     pub meters: Meters,
     pub backfill_slots: Semaphore,
+    fill_turns: Mutex<BTreeMap<NamespaceId, Weak<AsyncMutex<()>>>>,
 }
 
 /// A background task that is cancelled when this handle is dropped.
@@ -51,12 +58,27 @@ impl Context {
         Self {
             meters: Meters::new(&deps.metrics),
             backfill_slots: Semaphore::new(BACKFILLS_MAX),
+            fill_turns: Mutex::default(),
             deps,
         }
     }
 
     pub fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.deps.env.clock.now_nanos())
+    }
+
+    /// Waits until no other partial cluster is being filled with this namespace.
+    ///
+    /// A resent run goes to every cluster. Two backfills at once would each send all runs to both.
+    pub async fn turn_to_fill(&self, id: &NamespaceId) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut turns = self.fill_turns.lock();
+            turns.retain(|_, turn| 0 < turn.strong_count());
+            let turn = turns.get(id).and_then(Weak::upgrade).unwrap_or_default();
+            turns.insert(id.clone(), Arc::downgrade(&turn));
+            turn
+        };
+        turn.lock_owned().await
     }
 
     /// Prepares a comparison of the namespace with `cluster`.

@@ -12,7 +12,10 @@ use proto_failover::meridian::failover::v1::GetAutomaticFailoverRequest;
 use proto_ids::{FormatLevel, ShardId};
 use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 
-use self::steps::{Round, StepRunner};
+use self::{
+    copies::Gap,
+    steps::{Round, StepRunner},
+};
 use super::{
     options::MoveArgs,
     reading::{ClusterView, Member, Reading},
@@ -100,6 +103,7 @@ impl<'a> Runner<'a> {
         }
         let mut waiting = Waiting::start();
         let (mut route, mut fewest_missing, mut rollbacks) = (Ok(first), i64::MAX, 0);
+        let mut last_progress = String::new();
         loop {
             let may_wait = !waiting.has_lasted(self.args.timeout);
             let is_patient = may_wait && !waiting.has_lasted(OBSTACLE_WAIT);
@@ -116,13 +120,20 @@ impl<'a> Runner<'a> {
                         "the cluster accepted the request to {action}, but does not show the result"
                     )
                 }
-                Ok(Round::Copying { missing, text }) if missing < fewest_missing => {
-                    tell!("copying: {text}");
+                Ok(Round::Copying(progress)) if progress != last_progress => {
+                    tell!("copying: {progress}");
+                    (last_progress, waiting) = (progress, Waiting::start());
+                    waiting.pause([]).await;
+                }
+                Ok(Round::CatchingUp(Gap { missing, text })) if missing < fewest_missing => {
+                    tell!("catching up: {text}");
                     (fewest_missing, waiting) = (missing, Waiting::start());
                     waiting.pause([]).await;
                 }
-                Ok(Round::Copying { text, .. }) if may_wait => waiting.pause([text]).await,
-                Ok(Round::Copying { text, .. }) => bail!("the copy makes no progress: {text}"),
+                Ok(Round::Copying(text) | Round::CatchingUp(Gap { text, .. })) => {
+                    ensure!(may_wait, "the copy makes no progress: {text}");
+                    waiting.pause([text]).await;
+                }
                 Ok(Round::Blocked) if is_patient => {
                     let obstacles = std::mem::take(&mut report.obstacles);
                     waiting

@@ -124,6 +124,8 @@ async fn a_namespace_moves_can_be_taken_back_and_leaves_nothing_behind() {
     assert_armed_in(&pairs.north).await;
     let in_west = status(&pairs.west).await;
     assert_eq!(in_west["problems"][0]["kind"], "move", "{in_west:#}");
+    let overview = crate::console::page(&pairs.north, "").await;
+    assert!(overview.contains("orders has moved to north and south"));
     // An omitted option must not shorten the time.
     assert_eq!(pairs.moving(0, TO).await["keep_until"], moved["keep_until"]);
     start_workflow(&pairs.north, "orders", "later").await;
@@ -156,6 +158,28 @@ async fn a_namespace_moves_can_be_taken_back_and_leaves_nothing_behind() {
     pairs.moving(0, "--to east,west --keep-for 0s").await;
     assert_armed_in(&pairs.east).await;
     assert_eq!(pairs.west.runs().await.len(), 2);
+    pairs.stop().await;
+}
+
+#[tokio::test]
+async fn a_move_sends_each_run_once_and_waits_for_the_verification() {
+    let pairs = Pairs::start().await;
+    for number in 1..40 {
+        start_workflow(&pairs.west, "orders", &format!("order-{number}")).await;
+    }
+    // Longer than the shards keep the tasks, which would deliver the runs without a backfill.
+    sleep(Duration::from_secs(60)).await;
+
+    let line = format!("namespace move -n orders -o json --timeout 90s {TO}");
+    let (code, lines) = printed_among(&pairs.west, &pairs.all(), &line).await;
+
+    assert_eq!(code, 0, "{lines:#?}");
+    assert_eq!(pairs.west.metric("meridian_resync_runs_sent_total"), 40.0);
+    let has_line = |text: &str| lines.iter().any(|line| line.contains(text));
+    assert!(
+        has_line("40 sent") && !has_line("catching up"),
+        "{lines:#?}"
+    );
     pairs.stop().await;
 }
 

@@ -1,7 +1,9 @@
 //! The evidence on which a move relies: comparisons of the copies, and the status of the active cluster.
 
 use anyhow::{Context, bail};
+use cluster_runtime::terminal::counted;
 use proto_failover::meridian::failover::v1::{AutomaticState, Protection};
+use proto_replication::meridian::replication::v1::{GetVerificationRequest, Verification};
 
 use crate::{
     completeness::{self, Found},
@@ -15,16 +17,44 @@ pub(super) struct Gap {
     pub text: String,
 }
 
-/// Compares every target with the active cluster. Returns `None` if all have every run.
-pub(super) async fn gap_in_targets(route: &Route) -> anyhow::Result<Option<Gap>> {
+/// Describes the progress of the targets that the active cluster has not yet copied and verified once.
+///
+/// Those passes yield to clients. Until they end, each comparison would read all runs at full speed.
+pub(super) async fn unverified_targets(route: &Route) -> anyhow::Result<Option<String>> {
+    let (targets, server) = (standby_targets(route).await?, &route.active().server);
+    let request = GetVerificationRequest {
+        namespace: route.namespace.name.clone(),
+        local_only: true,
+    };
+    let response = server.replication().get_verification(request).await;
+    let response = response.context(server.cannot("read the verification"))?;
+    let results = response.into_inner().verifications;
+    let unfinished = targets.into_iter().filter_map(|name| {
+        match results.iter().find(|it| it.to_cluster == *name) {
+            Some(result) if result.full_pass_time.is_some() => None,
+            Some(result) => Some(format!("{name}: {}", pass_progress(result))),
+            None => Some(format!("{name}: not started")),
+        }
+    });
+    let texts = Vec::from_iter(unfinished);
+    Ok((!texts.is_empty()).then(|| texts.join("; ")))
+}
+
+fn pass_progress(result: &Verification) -> String {
+    let read = counted(result.pass_checked_runs, "run");
+    match (result.pass_checked_runs, result.differing_runs) {
+        (0, 0) => grpc_error::reword(&result.detail),
+        (_, 0) => format!("{read} verified"),
+        (_, sent) => format!("{sent} sent, and {read} read in this pass"),
+    }
+}
+
+/// Returns the targets that are not active. Fails until each has the namespace's record.
+async fn standby_targets(route: &Route) -> anyhow::Result<Vec<&String>> {
     let (namespace, active) = (&route.namespace, route.active());
-    let mut comparisons = Vec::new();
-    for name in route
-        .wanted
-        .targets()
-        .iter()
-        .filter(|it| **it != active.name)
-    {
+    let targets = route.wanted.targets().iter();
+    let names = Vec::from_iter(targets.filter(|it| **it != active.name));
+    for name in &names {
         let target = route.reading.require(name)?;
         if !(target.copy_of(namespace)).is_some_and(|copy| copy.lists(name)) {
             let state = if target.is_deleting(namespace).await? {
@@ -34,8 +64,15 @@ pub(super) async fn gap_in_targets(route: &Route) -> anyhow::Result<Option<Gap>>
             };
             bail!(NotYet(format!("{name} {state} {}", namespace.name)));
         }
-        comparisons.push(async move { (name, compare(route, &active.name, name).await) });
     }
+    Ok(names)
+}
+
+/// Compares every target with the active cluster. Returns `None` if all have every run.
+pub(super) async fn gap_in_targets(route: &Route) -> anyhow::Result<Option<Gap>> {
+    let active = &route.active().name;
+    let targets = standby_targets(route).await?.into_iter();
+    let comparisons = targets.map(|name| async move { (name, compare(route, active, name).await) });
     let mut gaps = Vec::new();
     for (name, found) in futures::future::join_all(comparisons).await {
         let found = found?;

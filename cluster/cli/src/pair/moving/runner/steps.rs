@@ -37,10 +37,9 @@ use crate::{
 /// The result of one step.
 pub(super) enum Round {
     Changed(String),
-    Copying {
-        missing: i64,
-        text: String,
-    },
+    /// The targets get their first copy, and this is its progress.
+    Copying(String),
+    CatchingUp(Gap),
     /// The report has the obstacles.
     Blocked,
     RolledBack(String),
@@ -154,8 +153,11 @@ impl StepRunner<'_> {
 
     async fn switch_over(&mut self) -> anyhow::Result<Round> {
         let route = self.route;
-        if let Some(Gap { missing, text }) = copies::gap_in_targets(route).await? {
-            return Ok(Round::Copying { missing, text });
+        if let Some(progress) = copies::unverified_targets(route).await? {
+            return Ok(Round::Copying(progress));
+        }
+        if let Some(gap) = copies::gap_in_targets(route).await? {
+            return Ok(Round::CatchingUp(gap));
         }
         let mut found = obstacles::of_gateways(route).await?;
         found.extend(obstacles::of_switchover(route).await?);
@@ -164,10 +166,6 @@ impl StepRunner<'_> {
         }
         if !self.args.accept.iter().any(|check| check == "backup") {
             copies::require_backup_followers(route).await?;
-        }
-        // After a takeover, a target can have unconfirmed writes, until verification discards them.
-        for target in route.wanted.targets() {
-            copies::require_nothing_left_in(route, target).await?;
         }
         let target = &route.wanted.targets()[0];
         let request = StartOperationRequest {
