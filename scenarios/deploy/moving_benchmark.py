@@ -133,7 +133,7 @@ def main(wanted_runs: str = "100000") -> None:
         arguments = (record, GATEWAY, old.pair / "client")
         client = box.start("application", *APPLICATION, "run", *arguments)
         wait_for("the application works", lambda: entries(record, "payment"))
-        figures = {"runs": runs, "switchover_pauses_ms": switchover_pauses(old)}
+        figures: dict[str, Any] = {"runs": runs, "switchover_pauses_ms": switchover_pauses(old)}
         figures["neighbour_before"] = median_latency([neighbours_start(old) for _ in range(3)])
         figures["move"] = move_beside_neighbour(move)
         figures["runs_per_second"] = round(runs / figures["move"]["seconds"])
