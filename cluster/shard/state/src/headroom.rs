@@ -24,9 +24,13 @@ const SLOW_MIN: Duration = Duration::from_millis(2);
 const BUCKET_RATIO: f64 = 1.15;
 /// They reach two seconds.
 const BUCKETS: usize = 50;
-/// Transactions that tell what is usual: at least, and at most before older ones count half. Few, since the slowest ones of a
-/// peak that is long over would excuse any harm.
-const KNOWN: std::ops::Range<u32> = 200..4_000;
+/// The transactions in one generation of the usual latencies. There are few, because the slowest
+/// ones of a peak that is long over would excuse any harm.
+const GENERATION: std::ops::Range<u32> = 200..2_000;
+/// Under a light load, a generation ends at this age once it has its minimum size.
+const GENERATION_AGE: Duration = Duration::from_secs(15);
+/// Granted work can cause load for this long, for example while a peer fetches a resent run.
+const AFTERMATH: Duration = Duration::from_secs(3);
 /// Usually, at most this part of the transactions counts as slow, and so many may be in any case: the promise is about the p99.
 const SLOW_USUALLY: f64 = 0.01;
 /// How many more may be. With the tails that latencies have, that moves the percentile by about a tenth.
@@ -38,15 +42,24 @@ const GAIN: f64 = 5.0;
 #[derive(Clone, Debug)]
 struct Latencies([u32; BUCKETS]);
 
+/// The latencies while background work was absent or at its minimum, in two generations.
+#[derive(Debug)]
+struct UsualLatencies {
+    older: Latencies,
+    newer: Latencies,
+    newer_began: Instant,
+}
+
 /// The budget of one host.
 #[derive(Debug)]
 pub struct Headroom {
-    /// While background work was absent, or near its least.
-    usual: Latencies,
+    usual: UsualLatencies,
     period: Latencies,
     period_began: Instant,
     last_transaction: Option<Instant>,
     last_work: Option<Instant>,
+    /// When work last ran faster than the minimum rate.
+    last_fast_work: Option<Instant>,
     /// Units a second.
     rate: f64,
     /// When the work that was granted is paid for.
@@ -61,7 +74,28 @@ impl Latencies {
     }
 
     fn share_from(&self, bucket: usize) -> f64 {
-        f64::from(self.from(bucket)) / f64::from(self.from(0))
+        f64::from(self.from(bucket)) / f64::from(self.from(0).max(1))
+    }
+
+    fn plus(&self, other: &Self) -> Self {
+        Self(std::array::from_fn(|i| self.0[i] + other.0[i]))
+    }
+}
+
+impl UsualLatencies {
+    /// Returns `None` until there are enough transactions.
+    fn known(&self) -> Option<Latencies> {
+        Some(self.older.plus(&self.newer)).filter(|all| GENERATION.start <= all.from(0))
+    }
+
+    fn learn(&mut self, period: &Latencies, now: Instant) {
+        self.newer = self.newer.plus(period);
+        let is_old = GENERATION_AGE <= now.saturating_duration_since(self.newer_began);
+        let size = self.newer.from(0);
+        if GENERATION.end <= size || (is_old && GENERATION.start <= size) {
+            self.older = std::mem::replace(&mut self.newer, Latencies::NONE);
+            self.newer_began = now;
+        }
     }
 }
 
@@ -69,11 +103,16 @@ impl Headroom {
     /// One that has seen no client yet.
     pub fn new(now: Instant) -> Self {
         Self {
-            usual: Latencies::NONE,
+            usual: UsualLatencies {
+                older: Latencies::NONE,
+                newer: Latencies::NONE,
+                newer_began: now,
+            },
             period: Latencies::NONE,
             period_began: now,
             last_transaction: None,
             last_work: None,
+            last_fast_work: None,
             rate: RATE_MIN,
             paid_at: now,
         }
@@ -112,7 +151,7 @@ impl Headroom {
         Ok(pieces)
     }
 
-    /// Ends the period when it is over. Periods without a transaction have harmed nobody.
+    /// Ends the period when it is over.
     fn advance(&mut self, now: Instant) {
         let passed = now.saturating_duration_since(self.period_began);
         if passed < PERIOD {
@@ -120,35 +159,38 @@ impl Headroom {
         }
         let period = std::mem::replace(&mut self.period, Latencies::NONE);
         let is_working = is_within(QUIET, self.last_work, now);
-        let factor = match (is_working, period.from(0)) {
-            (true, 0) => 2.0,
-            (true, _) => (GAIN * self.room_in(&period)).exp(),
-            (false, _) => f64::from(is_within(RATE_KEPT, self.last_work, now)),
+        let factor = if is_working {
+            self.growth_after(&period)
+        } else {
+            f64::from(is_within(RATE_KEPT, self.last_work, now))
         };
-        // By the rate that it had: the harm that brings the rate down must not become what is usual.
-        if !is_working || self.rate <= 2.0 * RATE_MIN {
-            self.learn(&period);
+        if is_working && RATE_MIN * TOLERANCE < self.rate {
+            self.last_fast_work = Some(now);
+        }
+        // The harm that brings the rate down must not become what is usual.
+        if !is_within(AFTERMATH, self.last_fast_work, now) {
+            self.usual.learn(&period, now);
         }
         self.rate = (self.rate * factor).clamp(RATE_MIN, RATE_MAX);
         self.period_began = now;
     }
 
-    /// The part of the transactions that may be slow, less the part that was. Nothing is risked before it is known what is usual.
-    fn room_in(&self, period: &Latencies) -> f64 {
-        if self.usual.from(0) < KNOWN.start {
-            return -1.0;
-        }
-        let slow = (1..BUCKETS).find(|from| self.usual.share_from(*from) <= SLOW_USUALLY);
+    /// Returns the factor by which the rate changes after a period of work.
+    fn growth_after(&self, period: &Latencies) -> f64 {
+        let Some(usual) = self.usual.known() else {
+            // Every transaction counts as slow. If they are rare, the work need not wait for more.
+            return if period.from(0) == 0 {
+                2.0
+            } else {
+                (-GAIN).exp()
+            };
+        };
+        let slow = (1..BUCKETS).find(|from| usual.share_from(*from) <= SLOW_USUALLY);
         let slow = slow.unwrap_or(BUCKETS);
-        let allowed = (self.usual.share_from(slow) * TOLERANCE).max(SLOW_USUALLY);
-        allowed - period.share_from(slow)
-    }
-
-    fn learn(&mut self, period: &Latencies) {
-        let fades = u32::from(self.usual.from(0) > KNOWN.end);
-        for (usual, new) in self.usual.0.iter_mut().zip(period.0) {
-            *usual = (*usual >> fades) + new;
-        }
+        let allowed = (usual.share_from(slow) * TOLERANCE).max(SLOW_USUALLY);
+        // An empty period earns no more than a good one. Under a light load most periods are empty,
+        // and would outweigh any harm in the others.
+        (GAIN * (allowed - period.share_from(slow))).exp()
     }
 }
 
@@ -160,8 +202,10 @@ fn is_within(span: Duration, moment: Option<Instant>, now: Instant) -> bool {
 mod tests {
     use super::*;
 
-    /// A host with a transaction each millisecond, from 3 to 12 ms long.
+    /// A host whose transactions take from 3 to 12 ms.
     struct Host {
+        /// The milliseconds between two transactions.
+        every: u32,
         headroom: Headroom,
         now: Instant,
         /// Units a second lately.
@@ -172,6 +216,7 @@ mod tests {
         fn calm() -> Self {
             let now = Instant::now();
             let mut host = Self {
+                every: 1,
                 headroom: Headroom::new(now),
                 now,
                 busy: 0.0,
@@ -185,9 +230,12 @@ mod tests {
             let mut done = 0.0;
             for tick in 0..seconds * 1_000 {
                 self.now += Duration::from_millis(1);
-                let took = Duration::from_micros(u64::from(3_000 + tick * 37 % 100 * 90));
-                self.headroom
-                    .transaction(took.mul_f64(slower(self.busy)), self.now);
+                let factor = slower(self.busy);
+                if tick % self.every == 0 {
+                    let took = 3_000 + tick / self.every * 37 % 100 * 90;
+                    let took = Duration::from_micros(u64::from(took));
+                    self.headroom.transaction(took.mul_f64(factor), self.now);
+                }
                 let granted = has_work.then(|| self.headroom.take(1.0, 64, self.now).ok());
                 let units = granted.flatten().unwrap_or(0) as f64;
                 self.busy += (units * 1_000.0 - self.busy) / 100.0;
@@ -232,6 +280,40 @@ mod tests {
         host.run(20, true, &mut a_few);
         let rate = host.run(20, true, &mut a_few);
         assert!((800.0..1_300.0).contains(&rate), "{rate}");
+    }
+
+    fn beyond_300(busy: f64) -> f64 {
+        (busy / 300.0).max(1.0)
+    }
+
+    #[test]
+    fn a_light_load_is_protected_although_most_periods_have_no_transaction() {
+        let mut host = Host::calm();
+        host.every = 400;
+        let rate = host.run(120, true, beyond_300);
+        assert!((150.0..450.0).contains(&rate), "{rate}");
+    }
+
+    #[test]
+    fn a_peak_is_forgotten_within_a_minute_of_light_load() {
+        let mut host = Host::calm();
+        host.run(10, false, |_| 10.0);
+        host.every = 40;
+        host.run(60, false, |_| 1.0);
+        let rate = host.run(60, true, beyond_300);
+        assert!((150.0..450.0).contains(&rate), "{rate}");
+    }
+
+    #[test]
+    fn harm_that_comes_after_the_work_does_not_become_usual() {
+        let mut host = Host::calm();
+        let mut earlier = std::collections::VecDeque::from([0.0; 1_000]);
+        let a_second_later = |busy: f64| {
+            earlier.push_back(busy);
+            beyond_300(earlier.pop_front().unwrap())
+        };
+        let rate = host.run(300, true, a_second_later);
+        assert!((100.0..450.0).contains(&rate), "{rate}");
     }
 
     #[test]
