@@ -30,7 +30,10 @@ const GENERATION: std::ops::Range<u32> = 200..2_000;
 /// Under a light load, a generation ends at this age once it has its minimum size.
 const GENERATION_AGE: Duration = Duration::from_secs(15);
 /// Granted work can cause load for this long, for example while a peer fetches a resent run.
-const AFTERMATH: Duration = Duration::from_secs(3);
+const AFTERMATH: Duration = Duration::from_secs(10);
+/// After this much fast work, the rate falls to its minimum until the usual latencies are measured
+/// again. Ones from a disturbance would otherwise excuse harm for as long as the work lasts.
+const MEASURE_EVERY: Duration = Duration::from_secs(120);
 /// Usually, at most this part of the transactions counts as slow, and so many may be in any case: the promise is about the p99.
 const SLOW_USUALLY: f64 = 0.01;
 /// How many more may be. With the tails that latencies have, that moves the percentile by about a tenth.
@@ -48,6 +51,9 @@ struct UsualLatencies {
     older: Latencies,
     newer: Latencies,
     newer_began: Instant,
+    learned_at: Instant,
+    /// The transactions since then.
+    skipped: u32,
 }
 
 /// The budget of one host.
@@ -56,6 +62,8 @@ pub struct Headroom {
     usual: UsualLatencies,
     period: Latencies,
     period_began: Instant,
+    /// All that this host has seen.
+    transactions: u64,
     last_transaction: Option<Instant>,
     last_work: Option<Instant>,
     /// When work last ran faster than the minimum rate.
@@ -83,6 +91,16 @@ impl Latencies {
 }
 
 impl UsualLatencies {
+    fn unknown(now: Instant) -> Self {
+        Self {
+            older: Latencies::NONE,
+            newer: Latencies::NONE,
+            newer_began: now,
+            learned_at: now,
+            skipped: 0,
+        }
+    }
+
     /// Returns `None` until there are enough transactions.
     fn known(&self) -> Option<Latencies> {
         Some(self.older.plus(&self.newer)).filter(|all| GENERATION.start <= all.from(0))
@@ -90,11 +108,23 @@ impl UsualLatencies {
 
     fn learn(&mut self, period: &Latencies, now: Instant) {
         self.newer = self.newer.plus(period);
+        self.learned_at = now;
+        self.skipped = 0;
         let is_old = GENERATION_AGE <= now.saturating_duration_since(self.newer_began);
         let size = self.newer.from(0);
         if GENERATION.end <= size || (is_old && GENERATION.start <= size) {
             self.older = std::mem::replace(&mut self.newer, Latencies::NONE);
             self.newer_began = now;
+        }
+    }
+
+    /// Passes over a period that work may have slowed, and forgets latencies that are too old.
+    fn skip(&mut self, period: &Latencies, now: Instant) {
+        self.skipped += period.from(0);
+        // With few clients a measurement takes long, so it must be rare.
+        let is_affordable = GENERATION.end <= self.skipped;
+        if is_affordable && MEASURE_EVERY <= now.saturating_duration_since(self.learned_at) {
+            *self = Self::unknown(now);
         }
     }
 }
@@ -103,13 +133,10 @@ impl Headroom {
     /// One that has seen no client yet.
     pub fn new(now: Instant) -> Self {
         Self {
-            usual: UsualLatencies {
-                older: Latencies::NONE,
-                newer: Latencies::NONE,
-                newer_began: now,
-            },
+            usual: UsualLatencies::unknown(now),
             period: Latencies::NONE,
             period_began: now,
+            transactions: 0,
             last_transaction: None,
             last_work: None,
             last_fast_work: None,
@@ -126,6 +153,7 @@ impl Headroom {
             false => 1 + took.div_duration_f64(SLOW_MIN).log(BUCKET_RATIO) as usize,
         };
         self.period.0[bucket.min(BUCKETS - 1)] += 1;
+        self.transactions += 1;
         self.last_transaction = Some(now);
     }
 
@@ -168,7 +196,9 @@ impl Headroom {
             self.last_fast_work = Some(now);
         }
         // The harm that brings the rate down must not become what is usual.
-        if !is_within(AFTERMATH, self.last_fast_work, now) {
+        if is_within(AFTERMATH, self.last_fast_work, now) {
+            self.usual.skip(&period, now);
+        } else {
             self.usual.learn(&period, now);
         }
         self.rate = (self.rate * factor).clamp(RATE_MIN, RATE_MAX);
@@ -178,12 +208,9 @@ impl Headroom {
     /// Returns the factor by which the rate changes after a period of work.
     fn growth_after(&self, period: &Latencies) -> f64 {
         let Some(usual) = self.usual.known() else {
-            // Every transaction counts as slow. If they are rare, the work need not wait for more.
-            return if period.from(0) == 0 {
-                2.0
-            } else {
-                (-GAIN).exp()
-            };
+            // Nothing is risked until the usual latencies are known, unless clients are rare.
+            let is_idle = period.from(0) == 0 && self.transactions < GENERATION.start.into();
+            return if is_idle { 2.0 } else { 0.0 };
         };
         let slow = (1..BUCKETS).find(|from| usual.share_from(*from) <= SLOW_USUALLY);
         let slow = slow.unwrap_or(BUCKETS);
@@ -314,6 +341,29 @@ mod tests {
         };
         let rate = host.run(300, true, a_second_later);
         assert!((100.0..450.0).contains(&rate), "{rate}");
+    }
+
+    #[test]
+    fn a_disturbance_does_not_excuse_harm_for_the_rest_of_the_work() {
+        for every in [1, 40] {
+            let mut host = Host::calm();
+            host.every = every;
+            host.run(40, true, |_| 100.0);
+            let excused = host.run(130, true, beyond_300);
+            assert!(1_000.0 < excused, "{excused}");
+            host.run(20, true, beyond_300);
+            let rate = host.run(300, true, beyond_300);
+            assert!((100.0..450.0).contains(&rate), "{rate}");
+        }
+    }
+
+    #[test]
+    fn a_new_host_with_a_light_load_learns_what_is_usual() {
+        let mut host = Host::calm();
+        host.headroom = Headroom::new(host.now);
+        host.every = 200;
+        host.run(100, true, |_| 1.0);
+        assert!(host.run(10, true, |_| 1.0) > 10.0 * RATE_MIN);
     }
 
     #[test]
