@@ -168,7 +168,7 @@ impl ReplicationHost {
             require_not_removed(&shard, key).await?;
         }
         let before = match digests == Digests::BeforeAndAtEnd && !page.batches.is_empty() {
-            true => checkpoints::before(&shard, key, history, from).await?,
+            true => checkpoints::before(&shard, key, history, from, &page.batches).await?,
             false => None,
         };
         let at_end = Checkpoint::at_end(history).filter(|_| digests != Digests::None);
