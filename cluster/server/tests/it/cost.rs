@@ -38,7 +38,7 @@ struct Cost {
     task_attempts: u64,
 }
 
-fn sum(cluster: &Cluster, metric: &str, label: &str) -> u64 {
+pub fn sum(cluster: &Cluster, metric: &str, label: &str) -> u64 {
     let text = cluster.node.metrics().text();
     let lines = text
         .lines()

@@ -35,8 +35,7 @@ impl Standing {
             let backfill = self.backfills.entry(id.clone()).or_default();
             backfill.collect(state, now);
             let is_needed = match (state.active_in, state.is_remote_partial) {
-                // Only the active cluster can tell when a partial standby is complete.
-                (ActiveIn::Third, true) => false,
+                // A pass would find most runs missing, and compare them again and again.
                 (_, true) => true,
                 (ActiveIn::Local, false) => needs_resync || state.has_many_missing,
                 // The dropped tasks may be writes from before a failover, which only this cluster has.
@@ -57,9 +56,9 @@ impl Standing {
             if state.stored.needs_backfill {
                 state.stored.checked_runs = backfill.progress.lock().so_far.compared.all();
             }
-            if state.namespace.is_in_planned_handover()
-                || state.active_in == ActiveIn::Third && state.is_remote_partial
-            {
+            // Only the active cluster can tell when a partial standby is complete.
+            let is_left_to_active = state.active_in == ActiveIn::Third && state.is_remote_partial;
+            if state.namespace.is_in_planned_handover() || is_left_to_active {
                 backfill.cancel();
             } else if may_resend
                 && is_needed

@@ -5,16 +5,19 @@ use std::time::Duration;
 use cluster_runtime::Tasks;
 use proto_failover::meridian::failover::v1::DropReplicaRequest;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
+use proto_ids::{ShardId, TaskId};
 use proto_messages::temporal::api::{
     nexus::v1::{EndpointSpec, EndpointTarget, endpoint_target},
     operatorservice::v1::{CreateNexusEndpointRequest, ListNexusEndpointsRequest},
 };
+use proto_replication::meridian::replication::v1::GetVerificationRequest;
+use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use scenarios_sim::test_env::simulate;
 use schema_store::memory::MemoryStore;
 use tokio::time::sleep;
 
 use super::{automatic::start_witness, *};
-use crate::cluster::{start_configured_on, stop};
+use crate::cluster::{SHARDS, start_configured_on, stop};
 
 const TO: &str = "--to north,south";
 
@@ -27,13 +30,15 @@ struct Pairs {
     _witnesses: [(Tasks, TempDir); 2],
 }
 
-async fn start_pair(names: [&'static str; 2]) -> ([Cluster; 2], (Tasks, TempDir)) {
+async fn start_pair(
+    names: [&'static str; 2],
+    values: &[(&str, &str)],
+) -> ([Cluster; 2], (Tasks, TempDir)) {
     let (witness, address) = start_witness(MemoryStore::new().store()).await;
     let folder = tempfile::tempdir().unwrap();
-    let dynamic = settings(
-        folder.path(),
-        &[("system.witnessAddress", &format!("'{address}'"))],
-    );
+    let address = format!("'{address}'");
+    let values = [&[("system.witnessAddress", address.as_str())], values].concat();
+    let dynamic = settings(folder.path(), &values);
     let start = async |name| {
         start_configured_on(name, MemoryStore::new().store(), |config| {
             config.dynamic = dynamic.clone();
@@ -49,9 +54,13 @@ async fn start_pair(names: [&'static str; 2]) -> ([Cluster; 2], (Tasks, TempDir)
 
 impl Pairs {
     async fn start() -> Self {
+        Self::with_settings(&[]).await
+    }
+
+    async fn with_settings(values: &[(&str, &str)]) -> Self {
         simulate();
-        let ([west, east], old) = start_pair(["west", "east"]).await;
-        let ([north, south], new) = start_pair(["north", "south"]).await;
+        let ([west, east], old) = start_pair(["west", "east"], values).await;
+        let ([north, south], new) = start_pair(["north", "south"], values).await;
         let pairs = Self {
             west,
             east,
@@ -92,6 +101,25 @@ async fn moving_among(clusters: &[&Cluster], expected: u8, options: &str) -> Val
     assert_eq!(code, expected, "{options}: {lines:#?}");
     let last = lines.last().unwrap();
     serde_json::from_str(last).unwrap_or(last.as_str().into())
+}
+
+/// The stored tasks would deliver the runs to a new replica without a backfill.
+async fn until_tasks_are_trimmed(cluster: &Cluster) {
+    for shard in (1..=SHARDS).map(ShardId::new) {
+        let store = &cluster.store.execution;
+        let trimmed = async {
+            while !store
+                .outbox_read(shard, TaskId::default(), 1)
+                .await
+                .unwrap()
+                .is_empty()
+            {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        let waited = tokio::time::timeout(Duration::from_secs(300), trimmed).await;
+        waited.expect("the shard trims its tasks");
+    }
 }
 
 async fn status(cluster: &Cluster) -> Value {
@@ -167,8 +195,7 @@ async fn a_move_sends_each_run_once_and_waits_for_the_verification() {
     for number in 1..40 {
         start_workflow(&pairs.west, "orders", &format!("order-{number}")).await;
     }
-    // Longer than the shards keep the tasks, which would deliver the runs without a backfill.
-    sleep(Duration::from_secs(60)).await;
+    until_tasks_are_trimmed(&pairs.west).await;
 
     let line = format!("namespace move -n orders -o json --timeout 90s {TO}");
     let (code, lines) = printed_among(&pairs.west, &pairs.all(), &line).await;
@@ -180,6 +207,36 @@ async fn a_move_sends_each_run_once_and_waits_for_the_verification() {
         has_line("40 sent") && !has_line("catching up"),
         "{lines:#?}"
     );
+    pairs.stop().await;
+}
+
+#[tokio::test]
+async fn a_standby_compares_no_run_with_a_cluster_that_awaits_its_backfill() {
+    let pairs = Pairs::with_settings(&[("worker.resyncRunsPerSecond", "0")]).await;
+    until_tasks_are_trimmed(&pairs.west).await;
+    let mut east = ReplicationExtensionServiceClient::new(pairs.east.channel.clone());
+    let request = GetVerificationRequest {
+        namespace: "orders".into(),
+        local_only: true,
+    };
+
+    expect(
+        &pairs.west,
+        0,
+        "namespace update --clusters west,east,north",
+    )
+    .await;
+
+    until("east waits for the backfill", async || {
+        let response = east.get_verification(request.clone()).await.unwrap();
+        let mut results = response.into_inner().verifications.into_iter();
+        results.any(|it| {
+            it.to_cluster == "north"
+                && it.detail.contains("needs a backfill")
+                && it.pass_checked_runs == 0
+        })
+    })
+    .await;
     pairs.stop().await;
 }
 

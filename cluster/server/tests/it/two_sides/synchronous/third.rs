@@ -1,14 +1,12 @@
 //! A third cluster does not know which writes the synchronous standby has confirmed.
 
-use std::time::Duration;
-
 use namespaces::DURABILITY_KEY;
 use scenarios_sim::test_env::simulate;
-use tokio::time::sleep;
 
 use super::{assert_unconfirmed, running::take_over};
 use crate::{
     cluster::{Cluster, stop, until},
+    cost::sum,
     failovers::{cli, expect},
     two_sides::{
         losing_side::heal,
@@ -81,11 +79,14 @@ async fn after_a_takeover_it_receives_only_the_confirmed_writes() {
     take_over(&east).await;
     north.hears_of(&east).await;
 
+    let questions = || sum(&east, "service_requests", "DescribeMutableState");
+    let before = questions();
     north.connect(&west).await;
-    for _ in 0..50 {
+    until("north has asked east about the run again", async || {
         assert!(north.signal_count("order").await < 2);
-        sleep(Duration::from_millis(100)).await;
-    }
+        before + 3 <= questions()
+    })
+    .await;
 
     heal(&west, &east).await;
     alike(&east, &north, &["order"]).await;
