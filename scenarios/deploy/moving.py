@@ -7,7 +7,7 @@ from typing import Any
 
 from scenarios.deploy import application
 from scenarios.deploy.application import entries
-from scenarios.deploy.guide import certificate, profile
+from scenarios.deploy.guide import certificate, profile, require_failure
 from scenarios.deploy.hosts import Network
 from scenarios.deploy.running_pair import RunningPair
 from scenarios.deploy.sandbox import MERIDIAN, meridian, run, sandbox, stop, wait_for
@@ -31,9 +31,9 @@ class Move:
     def __init__(self, old: RunningPair, new: RunningPair) -> None:
         self.old, self.new = old, new
 
-    def run(self, code: int, options: str = "") -> Any:
+    def run(self, code: int, options: str = "", seconds_max: int = 900) -> Any:
         line = f"namespace move -n orders --from-pair {self.old.pair} --to-pair {self.new.pair} --max-pause 20s --timeout 3m -o json {options}"
-        result = subprocess.run([MERIDIAN, *line.split()], capture_output=True, text=True, timeout=3_600, check=False)
+        result = subprocess.run([MERIDIAN, *line.split()], capture_output=True, text=True, timeout=seconds_max, check=False)
         assert result.returncode == code, f"{options}: {result.returncode}\n{result.stdout}{result.stderr}"
         print(f"ok: move {options} exited with {code}")
         return json.loads(result.stdout)
@@ -102,6 +102,22 @@ def check_revocation(move: Move) -> None:
     wait_for("both pairs have the revocation", lambda: meridian(f"pair apply --dir {move.old.pair}"))
 
 
+def check_replacement_of_cas(move: Move) -> None:
+    """The second phase waits until the other pair's hosts trust the new CAs too."""
+    move.old.steps("rotate --ca")
+    move.old.copy(*move.old.hosts)
+    wait_for("only the neighbour is left", lambda: list(move.old.steps("apply")) == ["neighbour"])
+    require_failure(f"pair rotate --clients-updated --timeout 1s --dir {move.old.pair}", 5, "has not begun")
+
+
+def check_silent_pair(move: Move) -> None:
+    """The old pair may have its own namespace of that name, so the new pair's must not count as moved."""
+    for site in ("east", "west"):
+        stop(move.old.running[site])
+    line = f"namespace move -n billing --from-pair {move.old.pair} --to-pair {move.new.pair} --dry-run"
+    require_failure(line, 4, "west does not respond")
+
+
 def main() -> None:
     with sandbox() as box:
         network = Network(box)
@@ -139,6 +155,8 @@ def main() -> None:
         [backup] = new.status("north")["backups"]
         assert backup["is_current"] and backup["gaps"] == [], backup
         check_revocation(move)
+        check_replacement_of_cas(move)
+        check_silent_pair(move)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,16 @@
 """Moves a large namespace between two generated pairs on PostgreSQL, and back, under a stock SDK.
 
-Usage: moving_benchmark.py [RUNS]. It prints the rate of the copy, the write pauses, and the latency of
+Usage: moving_benchmark.py [RUNS] [--idle]. It prints the rate of the copy, the write pauses, and the latency of
 another namespace in the old pair. It fails if a call fails, or if a write is lost or doubled.
 During the move, each pair has half of the CPUs, for its processes and its PostgreSQL server. The clients share the old pair's.
+With --idle, there are no clients, and it measures only how fast the copy can be.
 """
 
+import argparse
 import json
 import os
 import statistics
 import subprocess
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -25,6 +26,7 @@ from scenarios.deploy.sandbox import meridian, run, sandbox, wait_for
 from scenarios.harness.postgres import Postgres, postgres_server
 
 OLD_SITES, NEW_SITES = ("west", "east"), ("north", "south")
+MOVE_SECONDS_MAX = 4 * 3_600
 NEIGHBOUR = "-n reports -w w2 --rate 5 --warmup 1s --duration 20s --workflow-pollers 8 --activity-pollers 4"
 
 
@@ -76,7 +78,7 @@ def bench(pair: RunningPair, options: str) -> Any:
 def fill(pair: RunningPair, wanted_runs: int) -> int:
     runs = 0
     while runs < wanted_runs:
-        runs += bench(pair, f"-n orders -w w2 --warmup 0s --duration 2m --workflows {wanted_runs - runs}")["total_workflows"]
+        runs += bench(pair, f"-n orders -w w1 --warmup 0s --duration 2m --workflows {wanted_runs - runs}")["total_workflows"]
         print(f"{runs} runs are complete")
     return runs
 
@@ -87,7 +89,8 @@ def neighbours_start(pair: RunningPair) -> dict[str, Any]:
 
 
 def median_latency(samples: list[dict[str, Any]]) -> dict[str, float]:
-    return {key: statistics.median(it[key] for it in samples) for key in ("p50_ms", "p99_ms")}
+    medians = {key: statistics.median(it[key] for it in samples) for key in ("p50_ms", "p99_ms")}
+    return medians | {"worst_p50_ms": max(it["p50_ms"] for it in samples)}
 
 
 def switchover_pauses(pair: RunningPair) -> list[int]:
@@ -99,21 +102,43 @@ def switchover_pauses(pair: RunningPair) -> list[int]:
     return pauses
 
 
-def move_beside_neighbour(move: Move) -> dict[str, Any]:
-    def timed() -> tuple[Any, float]:
-        began = time.monotonic()
-        return move.run(0), time.monotonic() - began
+def timed_move(move: Move, runs: int) -> dict[str, Any]:
+    began = time.monotonic()
+    report = move.run(0, seconds_max=MOVE_SECONDS_MAX)
+    seconds = time.monotonic() - began
+    assert report["state"] == "moved", report
+    return {"seconds": round(seconds, 1), "runs_per_second": round(runs / seconds), "pause_ms": report["pause_ms"]}
 
+
+def move_beside_neighbour(move: Move, runs: int) -> dict[str, Any]:
     with ThreadPoolExecutor(1) as threads:
-        moving, samples = threads.submit(timed), []
+        moving, samples = threads.submit(timed_move, move, runs), []
         while not moving.done():
             samples.append(neighbours_start(move.old))
-    report, seconds = moving.result()
-    assert report["state"] == "moved", report
-    return {"seconds": round(seconds, 1), "pause_ms": report["pause_ms"], "neighbour": median_latency(samples)}
+    return moving.result() | {"neighbour": median_latency(samples)}
 
 
-def main(wanted_runs: str = "100000") -> None:
+def move_there_and_back(move: Move, runs: int) -> dict[str, Any]:
+    """Measures the move while an application uses the namespace, and checks the application's writes."""
+    old = move.old
+    record = old.box.write("record", "")
+    arguments = (record, GATEWAY, old.pair / "client")
+    client = old.box.start("application", *APPLICATION, "run", *arguments)
+    wait_for("the application works", lambda: entries(record, "payment"))
+    figures: dict[str, Any] = {"switchover_pauses_ms": switchover_pauses(old)}
+    figures["neighbour_before"] = median_latency([neighbours_start(old) for _ in range(3)])
+    figures["move"] = move_beside_neighbour(move, runs)
+    figures["back_pause_ms"] = move.run(0, "--back", MOVE_SECONDS_MAX)["pause_ms"]
+    assert entries(record, "failed") == [] and client.poll() is None, entries(record, "failed")
+    print(run(*APPLICATION, "verify", *arguments))
+    return figures
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("runs", type=int, nargs="?", default=100_000)
+    parser.add_argument("--idle", action="store_true")
+    options = parser.parse_args()
     with sandbox() as box:
         network = Network(box)
         old_server, new_server = start_databases(network, 5432, OLD_SITES), start_databases(network, 5433, NEW_SITES)
@@ -126,24 +151,16 @@ def main(wanted_runs: str = "100000") -> None:
         move = Move(old, new)
         move.connect()
         wait_for("the gateway works", lambda: meridian(f"namespace describe -n orders --address {GATEWAY} {certificate(old.pair, 'client')}"))
-        runs = fill(old, int(wanted_runs))
-        divide_cpus(old_server, new, new_server)
-
-        record = box.write("record", "")
-        arguments = (record, GATEWAY, old.pair / "client")
-        client = box.start("application", *APPLICATION, "run", *arguments)
-        wait_for("the application works", lambda: entries(record, "payment"))
-        figures: dict[str, Any] = {"runs": runs, "switchover_pauses_ms": switchover_pauses(old)}
-        figures["neighbour_before"] = median_latency([neighbours_start(old) for _ in range(3)])
-        figures["move"] = move_beside_neighbour(move)
-        figures["runs_per_second"] = round(runs / figures["move"]["seconds"])
+        runs = fill(old, options.runs)
+        if options.idle:
+            figures = {"move": timed_move(move, runs)}
+        else:
+            divide_cpus(old_server, new, new_server)
+            figures = move_there_and_back(move, runs)
         for site in NEW_SITES:
             assert runs <= int(new_server.query(site, "SELECT count(*) FROM run")), site
-        figures["back_pause_ms"] = move.run(0, "--back")["pause_ms"]
-        assert entries(record, "failed") == [] and client.poll() is None, entries(record, "failed")
-        print(run(*APPLICATION, "verify", *arguments))
-        print(json.dumps(figures, indent=2))
+        print(json.dumps({"runs": runs} | figures, indent=2))
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()
