@@ -397,16 +397,18 @@ impl Outbox {
         Ok(at)
     }
 
-    /// The namespaces a consumer has a copy of, as if each had changed just now.
+    /// The namespaces that this cluster shares with a consumer, as if each had changed just now.
     async fn all_of(&self, consumer: &ClusterName) -> Result<Vec<ReplicationTask>, MessageError> {
         self.registry.catch_up().await?;
         let all = self.registry.all();
         // A consumer that was restored from a backup may still have them, under names in use again.
         let deletions = all.iter().flat_map(|n| &n.replicated_deletions);
         let deletions = deletions.filter(|deletion| deletion.concerns(consumer));
-        let shared = all.iter();
-        let shared =
-            shared.filter(|n| n.is_replicated() && !n.is_deleted() && n.lives_in(consumer));
+        // The consumer would make a dead letter of a namespace that this cluster has left.
+        let here = self.clusters.current_name();
+        let shared = all.iter().filter(|n| {
+            n.is_replicated() && !n.is_deleted() && n.lives_in(consumer) && n.lives_in(&here)
+        });
         // A namespace that is missing is created by an update, too.
         let updates = shared.map(|n| n.update_message());
         let messages = deletions.map(|d| d.to_message()).chain(updates);

@@ -192,7 +192,7 @@ async fn temporal_and_earlier_releases_receive_no_deletion() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_has_left_deletes_only_its_own_copy() {
+async fn a_cluster_that_has_left_sends_neither_the_namespace_nor_its_deletion() {
     let ([west, east, _], old) = three_clusters().await;
     let without_east = Update {
         clusters: vec!["west".into(), "north".into()],
@@ -203,6 +203,8 @@ async fn a_cluster_that_has_left_deletes_only_its_own_copy() {
         .await
         .unwrap();
     pull(&west, &east, 0).await;
+    // West has no position in east's empty queue, so it gets all namespaces that they share.
+    assert_eq!(messages(&east, "west", None).await, []);
     east.manager.delete(&old, Duration::ZERO).await.unwrap();
     assert!(messages(&east, "west", None).await.is_empty());
 }
