@@ -106,7 +106,9 @@ def check_replacement_of_cas(move: Move) -> None:
     """The second phase waits until the other pair's hosts trust the new CAs too."""
     move.old.steps("rotate --ca")
     move.old.copy(*move.old.hosts)
-    wait_for("only the neighbour is left", lambda: list(move.old.steps("apply")) == ["neighbour"])
+    # The steps of the callers are always listed. A new phase would list the sites again.
+    remaining = {"neighbour", "operator", "gateway", "client"}
+    wait_for("only the neighbour is missing the CAs", lambda: set(move.old.steps("rotate --clients-updated")) == remaining)
     require_failure(f"pair rotate --clients-updated --timeout 1s --dir {move.old.pair}", 5, "has not begun")
 
 
@@ -116,6 +118,9 @@ def check_silent_pair(move: Move) -> None:
         stop(move.old.running[site])
     line = f"namespace move -n billing --from-pair {move.old.pair} --to-pair {move.new.pair} --dry-run"
     require_failure(line, 4, "west does not respond")
+    for site in ("east", "west"):
+        move.old.start(site)
+    wait_for("the old pair works again", lambda: meridian(f"pair apply --dir {move.old.pair}"))
 
 
 def main() -> None:
@@ -155,8 +160,8 @@ def main() -> None:
         [backup] = new.status("north")["backups"]
         assert backup["is_current"] and backup["gaps"] == [], backup
         check_revocation(move)
-        check_replacement_of_cas(move)
         check_silent_pair(move)
+        check_replacement_of_cas(move)
 
 
 if __name__ == "__main__":
