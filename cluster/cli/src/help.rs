@@ -89,7 +89,7 @@ Exit codes:
   4  A cluster is still unreachable after --timeout
   5  You have steps to do
 
-Guide: docs/internals/move-a-namespace.md";
+Guide: docs/guides/move-a-namespace.md";
 
 pub(crate) const BACKUP: &str = "\
 Examples:

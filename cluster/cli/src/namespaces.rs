@@ -81,7 +81,7 @@ pub enum NamespaceCommand {
     /// write pause. A synchronous namespace has a confirmed second copy throughout. The former
     /// clusters stay replicas for --keep-for, so that --back can undo the move. Repeat the command
     /// to continue after any interruption, and after that time to free their space.
-    #[command(hide = true, after_help = crate::help::MOVE)]
+    #[command(after_help = crate::help::MOVE)]
     Move(Box<crate::pair::MoveArgs>),
     /// Preview conflict resolution after a forced failover, before the clusters reconnect.
     ///

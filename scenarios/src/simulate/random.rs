@@ -33,7 +33,6 @@ pub(crate) enum Shape {
     /// A namespace with a continuous backup.
     Backup,
     /// Four clusters, and interrupted moves between two pairs of them.
-    #[value(hide = true)]
     Move,
 }
 

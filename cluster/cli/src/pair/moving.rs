@@ -14,18 +14,13 @@ mod runner;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 use self::{directories::Pairs, reading::Member, report::MoveReport, runner::Runner};
 use crate::clusters;
 pub use options::MoveArgs;
 
 pub(crate) async fn run(mut args: MoveArgs) -> anyhow::Result<ExitCode> {
-    // Only tests and drills may use it until the random drills with moves pass.
-    ensure!(
-        cfg!(debug_assertions),
-        "this release cannot move a namespace to another pair"
-    );
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let mut report = MoveReport::new(&args);
     match &args.to_pair {

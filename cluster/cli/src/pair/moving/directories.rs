@@ -221,7 +221,7 @@ impl<'a> Pairs<'a> {
         if old.description.shares(name) {
             report.warnings.push(format!(
                 "the clients and gateways of both pairs keep their access to {name}; see \
-                 docs/internals/move-a-namespace.md#end-the-remaining-trust"
+                 docs/guides/move-a-namespace.md#end-the-remaining-trust"
             ));
         }
         if old.may_replicate_with(new).await || new.may_replicate_with(old).await {
