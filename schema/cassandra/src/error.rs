@@ -6,6 +6,9 @@ use scylla::errors::{
     ExecutionError, MetadataError, NewSessionError, PrepareError, RequestAttemptError,
 };
 
+/// [`of_repeatable`] or [`of_conditional`].
+pub(crate) type Classify = fn(ExecutionError) -> StoreError;
+
 /// For a request that is safe to repeat.
 pub(crate) fn of_repeatable(error: ExecutionError) -> StoreError {
     let attempt = match &error {

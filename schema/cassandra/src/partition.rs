@@ -12,7 +12,6 @@ use std::{
 use bytes::Bytes;
 use schema_store::StoreError;
 use scylla::{
-    errors::ExecutionError,
     policies::retry::FallthroughRetryPolicy,
     response::query_result::QueryResult,
     statement::prepared::PreparedStatement,
@@ -112,8 +111,7 @@ impl<'a> Partition<'a> {
     pub(crate) async fn write(&self, mutation: &Mutation) -> Result<(), StoreError> {
         let mut bound = mutation.bind(self.table, &self.id)?;
         bound.batch.set_is_idempotent(true);
-        let result = self.send(bound).await;
-        result.map(drop).map_err(error::of_repeatable)
+        self.send(bound, error::of_repeatable).await.map(drop)
     }
 
     /// Applies a mutation if all its conditions hold. It must have at least one.
@@ -206,14 +204,18 @@ impl<'a> Partition<'a> {
         // A repeated batch would fail its own conditions, and report that nothing was written.
         let no_retries = Arc::new(FallthroughRetryPolicy::new());
         bound.batch.set_retry_policy(Some(no_retries));
-        let result = self.send(bound).await.map_err(error::of_conditional)?;
+        let result = self.send(bound, error::of_conditional).await?;
         failed_conditions(mutation, result).map_err(|error| StoreError::Unknown(error.to_string()))
     }
 
-    async fn send(&self, bound: BoundBatch) -> Result<QueryResult, ExecutionError> {
+    async fn send(
+        &self,
+        bound: BoundBatch,
+        classify: error::Classify,
+    ) -> Result<QueryResult, StoreError> {
         let session = &self.table.session;
         let request = session.driver.batch(&bound.batch, bound.values);
-        within(session.options.write_timeout, request).await
+        within(session.options.write_timeout, request, classify).await
     }
 }
 

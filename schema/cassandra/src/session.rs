@@ -94,8 +94,7 @@ impl Session {
     /// Prepares a statement that the driver may repeat on another node.
     pub(crate) async fn prepare(&self, cql: String) -> Result<PreparedStatement, StoreError> {
         let prepare = async { Ok(self.driver.prepare(cql).await?) };
-        let prepared = within(self.options.read_timeout, prepare).await;
-        let mut prepared = prepared.map_err(error::of_repeatable)?;
+        let mut prepared = within(self.options.read_timeout, prepare, error::of_repeatable).await?;
         prepared.set_is_idempotent(true);
         Ok(prepared)
     }
@@ -131,8 +130,7 @@ impl Session {
         Row: for<'a, 'b> DeserializeRow<'a, 'b>,
     {
         let request = self.driver.execute_unpaged(statement, values);
-        let result = within(self.options.read_timeout, request).await;
-        rows_of(result.map_err(error::of_repeatable)?)
+        rows_of(within(self.options.read_timeout, request, error::of_repeatable).await?)
     }
 
     /// Runs a query that is too rare to prepare.
@@ -143,14 +141,14 @@ impl Session {
         let mut statement = cql.into();
         statement.set_is_idempotent(true);
         let request = self.driver.query_unpaged(statement, ());
-        let result = within(self.options.read_timeout, request).await;
-        rows_of(result.map_err(error::of_repeatable)?)
+        rows_of(within(self.options.read_timeout, request, error::of_repeatable).await?)
     }
 
     /// Runs a repeatable statement. After DDL, the driver waits until the live nodes agree.
     pub(crate) async fn execute(&self, cql: String) -> Result<(), StoreError> {
-        let result = within(CLUSTER_TIMEOUT, self.driver.query_unpaged(cql, ())).await;
-        result.map(drop).map_err(error::of_repeatable)
+        let request = self.driver.query_unpaged(cql, ());
+        within(CLUSTER_TIMEOUT, request, error::of_repeatable).await?;
+        Ok(())
     }
 
     /// The level at which a read first completes any conditional write that is in flight.
@@ -188,9 +186,12 @@ async fn follow_addresses(listed: Arc<ListedHosts>, driver: Weak<Driver>) {
 pub(crate) async fn within<T>(
     timeout: Duration,
     request: impl Future<Output = Result<T, ExecutionError>>,
-) -> Result<T, ExecutionError> {
-    let result = tokio::time::timeout(timeout, Box::pin(request)).await;
-    result.unwrap_or(Err(ExecutionError::RequestTimeout(timeout)))
+    classify: error::Classify,
+) -> Result<T, StoreError> {
+    match tokio::time::timeout(timeout, Box::pin(request)).await {
+        Ok(result) => result.map_err(classify),
+        Err(_) => Err(classify(ExecutionError::RequestTimeout(timeout))),
+    }
 }
 
 pub(crate) fn rows_of<Row>(result: QueryResult) -> Result<Vec<Row>, StoreError>

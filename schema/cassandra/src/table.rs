@@ -98,9 +98,7 @@ impl Table {
         let mut found = Vec::new();
         loop {
             let request = driver.execute_single_page(&self.statements.first_rows, (), position);
-            let (page, next) = within(timeout, request)
-                .await
-                .map_err(error::of_repeatable)?;
+            let (page, next) = within(timeout, request, error::of_repeatable).await?;
             for (id, key, cell) in rows_of::<(Vec<u8>, Vec<u8>, Bytes)>(page)? {
                 let key = key.into();
                 found.extend(value_of(cell)?.map(|value| (id.into(), Row { key, value })));
