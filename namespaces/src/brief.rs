@@ -1,7 +1,7 @@
 //! Namespaces and clusters in a few words, for the audit log.
 
 use crate::{
-    ClusterInfo, Namespace,
+    ClusterInfo, KeyLimitSetting, Namespace,
     rules::{authority::PROTECTED_KEYS, settings},
 };
 
@@ -47,13 +47,19 @@ impl Namespace {
         let mut protected = Vec::new();
         let mut names = Vec::new();
         for setting in settings::changed_keys(before, self) {
-            match settings::data_key(&setting).filter(|key| PROTECTED_KEYS.contains(key)) {
+            match settings::data_key(&setting).filter(|key| is_own_key(key)) {
                 Some(key) => {
                     let value = |namespace: &Self| match namespace.data.get(key) {
                         Some(value) => plain(value, VALUE_CHARS_MAX),
                         None => "unset".into(),
                     };
-                    protected.push(format!("{key} from {} to {}", value(before), value(self)));
+                    let name = plain(key, VALUE_CHARS_MAX);
+                    let change = format!("{name} from {} to {}", value(before), value(self));
+                    if PROTECTED_KEYS.contains(&key) {
+                        protected.push(change);
+                    } else {
+                        names.push(change);
+                    }
                 }
                 None => names.push(plain(&setting, NAME_CHARS_MAX)),
             }
@@ -66,6 +72,10 @@ impl Namespace {
         protected.append(&mut names);
         (!protected.is_empty()).then(|| format!("changed {}", protected.join(", ")))
     }
+}
+
+fn is_own_key(data_key: &str) -> bool {
+    PROTECTED_KEYS.contains(&data_key) || KeyLimitSetting::task_queue_of(data_key).is_some()
 }
 
 /// Shortens a caller's text, and keeps it from imitating other parts of an entry.

@@ -13,6 +13,7 @@ mod backup;
 mod brief;
 mod callback_keys;
 pub mod clusters;
+mod concurrency;
 mod copy;
 mod deployment_records;
 mod deployment_store;
@@ -42,6 +43,7 @@ pub use backup::{
 };
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
+pub use concurrency::{CONCURRENCY_LIMITS_FROM, ConcurrencyLimits};
 pub use copy::{COPY_PROGRESS_COLLECTION, CopyPurpose, CopySource, CopyStage, NamespaceCopy};
 pub use deployment_records::DeploymentRecords;
 pub use durability::Synchronous;
@@ -52,9 +54,9 @@ pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use namespaces_keys::{
     AUTOMATIC_FAILOVER_KEY, BACKUP_KEY, Backup, CALLBACK_KEYS_KEY, DURABILITY_KEY, DatabasePair,
-    DurabilityRequest, KeyRequest, KeyRoles, MOVE_KEY, Move, MoveStage, PhaseRecord, Policy,
-    RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY, SHORTER_RETENTION_AFTER, SYNC_PHASE_KEY, Setting,
-    SyncPair, SyncPhase,
+    DurabilityRequest, KeyLimitSetting, KeyRequest, KeyRoles, MOVE_KEY, Move, MoveStage,
+    PhaseRecord, Policy, RECONNECT_TIMEOUT_KEY, REPLICATION_PAUSE_KEY, SHORTER_RETENTION_AFTER,
+    SYNC_PHASE_KEY, Setting, SyncPair, SyncPhase,
 };
 pub use pause::Pause;
 pub use receipts::Receipts;

@@ -399,7 +399,9 @@ impl Manager {
             Request::DropReplica(id) => self.decide_drop(id, stamp).await,
             Request::TaskQueue(wanted, most) => {
                 let before = self.stored(&wanted.namespace.as_str().into()).await?;
-                rules::configure_task_queue(&before, wanted, *most, stamp).map(Write::Update)
+                let change = rules::configure_task_queue(&before, wanted, *most, stamp)?;
+                crate::concurrency::check(&topology, Some(&before), &change.namespace)?;
+                Ok(Write::Update(change))
             }
             Request::CreateRule(name, rule, most) => {
                 let before = self.stored(name).await?;

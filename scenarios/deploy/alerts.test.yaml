@@ -53,6 +53,18 @@ tests:
           - { labels: '{alertname="MeridianNamespaceNotReady",cluster="east"}', value: 1 }
           - { labels: '{alertname="MeridianCallsFailing",cluster="east"}', value: 1 }
 
+  - name: a limited task queue stays paused
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meridian"}', values: 1x10 }
+      - { series: 'meridian_task_queue_slots_paused{cluster="east",namespace="orders",taskqueue="payments"}', values: 0 1 0 0 1x6 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 3m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="MeridianTaskQueuePaused",cluster="east"}', value: 1 }
+
   - name: a backup stops advancing
     interval: 1m
     input_series:

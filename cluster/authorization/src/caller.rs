@@ -78,7 +78,11 @@ const EXTENSION_BETWEEN_CLUSTERS: [&str; 8] = [
 
 /// The RPCs of Meridian's own services that `temporal-system:read` may call. `CheckCompleteness`
 /// resends runs on request, for which its handler calls [`Caller::check_admin`].
-const READ_ONLY: [(&str, &[&str]); 2] = [
+const READ_ONLY: [(&str, &[&str]); 3] = [
+    (
+        "meridian.taskqueue.v1.TaskQueueService",
+        &["ListConcurrencyLimits"],
+    ),
     (
         EXTENSION,
         &[

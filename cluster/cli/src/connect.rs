@@ -14,6 +14,7 @@ use proto_services::{
     meridian::{
         audit::v1::audit_service_client::AuditServiceClient,
         replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
+        taskqueue::v1::task_queue_service_client::TaskQueueServiceClient,
     },
     temporal::{
         api::{
@@ -275,6 +276,12 @@ impl Server {
 
     pub(crate) fn audit(&self) -> AuditServiceClient {
         AuditServiceClient::new(self.channel.clone())
+            .metadata(self.metadata.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    pub(crate) fn task_queues(&self) -> TaskQueueServiceClient {
+        TaskQueueServiceClient::new(self.channel.clone())
             .metadata(self.metadata.clone())
             .max_decoding_message_size(ANSWER_BYTES_MAX)
     }

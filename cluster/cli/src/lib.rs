@@ -43,6 +43,7 @@ mod readiness;
 mod recovery;
 mod replaced;
 mod status;
+mod task_queues;
 mod time_bound;
 mod verification;
 mod verify;
@@ -138,6 +139,9 @@ pub enum Command {
     /// List, read, replay and purge tasks in the dead-letter queues (DLQ).
     #[command(subcommand, after_help = help::DLQ)]
     Dlq(dead_letters::DlqCommand),
+    /// Limit how many activities of a task queue run at once, and show the slots in use.
+    #[command(subcommand)]
+    TaskQueue(task_queues::TaskQueueCommand),
     /// List, verify and export the audit log.
     #[command(subcommand)]
     Audit(audit::AuditCommand),
@@ -183,6 +187,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Verify(args) => verify::run(args).await,
         Command::Replaced(command) => replaced::run(command).await,
         Command::Dlq(command) => dead_letters::run(command).await,
+        Command::TaskQueue(command) => task_queues::run(command).await,
         Command::Audit(command) => audit::run(command).await,
         Command::Certs(command) => certificates::run(command),
     }

@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 mod backups;
 pub(crate) mod branches;
+mod concurrency;
 pub(crate) mod dead_letters;
 pub(crate) mod ledger;
 pub(crate) mod moving;

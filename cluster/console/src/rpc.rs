@@ -2,7 +2,9 @@
 
 use proto_failover::meridian::failover::v1 as failover;
 use proto_messages::{
-    Wire, meridian::audit::v1 as audit, temporal::api::workflowservice::v1 as workflow,
+    Wire,
+    meridian::{audit::v1 as audit, taskqueue::v1 as taskqueue},
+    temporal::api::workflowservice::v1 as workflow,
 };
 use proto_replication::{
     meridian::replication::v1 as replication, temporal::server::api::adminservice::v1 as admin,
@@ -57,6 +59,10 @@ service! { "meridian.failover.v1.FailoverService" in failover:
     "Preflight" PreflightRequest => PreflightResponse,
     "StartOperation" StartOperationRequest => StartOperationResponse,
     "UpdatePlan" UpdatePlanRequest => UpdatePlanResponse,
+}
+
+service! { "meridian.taskqueue.v1.TaskQueueService" in taskqueue:
+    "ListConcurrencyLimits" ListConcurrencyLimitsRequest => ListConcurrencyLimitsResponse,
 }
 
 service! { "meridian.audit.v1.AuditService" in audit:

@@ -1,7 +1,10 @@
 //! The context of a decision: what a rule may know beside the mutable state and the request, that is the time, the
 //! failover version, limits, and a seed for new ids. Everything is an argument, so the same input gives the same bytes.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use cluster_deployments::Deployments;
 use proto_ids::{FailoverVersion, Timestamp};
@@ -148,6 +151,8 @@ pub struct Limits {
     /// Whether a completion's new activities may be handed back with its answer when the worker asks for it
     /// (off until the caller can carry them).
     pub eager_activities: bool,
+    /// The task queues with a concurrency limit. Only matching can give their activities a slot, so none is eager.
+    pub limited_task_queues: BTreeSet<String>,
     /// Whether a response waits until a standby has stored the decision.
     pub waits_for_standby: bool,
     /// Whether each started attempt of an activity gets a [`crate::TaskKind::WorkerCheck`].
@@ -277,6 +282,7 @@ impl Default for Limits {
             continue_as_new_min_interval: Duration::from_secs(1),
             reset_points_limit: 20,
             eager_activities: false,
+            limited_task_queues: BTreeSet::new(),
             waits_for_standby: false,
             checks_workers: false,
             workflow_task_heartbeat_timeout: Duration::from_secs(1_800),

@@ -13,8 +13,9 @@ use proto_messages::{
     },
     temporal::{
         api::{
-            common::v1::WorkflowExecution, operatorservice::v1 as operator,
-            workflowservice::v1::UpdateNamespaceRequest,
+            common::v1::WorkflowExecution,
+            operatorservice::v1 as operator,
+            workflowservice::v1::{UpdateNamespaceRequest, UpdateTaskQueueConfigRequest},
         },
         server::api::common::v1::HistoryDlqKey,
     },
@@ -167,6 +168,7 @@ fn target(message: &dyn Any) -> Option<String> {
         };
     }
     targets! {
+        UpdateTaskQueueConfigRequest: r => task_queue(r);
         operator::AddOrUpdateRemoteClusterRequest: r => r.frontend_address.clone();
         operator::RemoveRemoteClusterRequest: r => r.cluster_name.clone();
         operator::AddSearchAttributesRequest: r => attributes(&r.namespace, r.search_attributes.keys());
@@ -194,6 +196,20 @@ fn target(message: &dyn Any) -> Option<String> {
         admin::GenerateLastHistoryReplicationTasksRequest: r => run(&r.namespace, r.execution.as_ref());
     }
     None
+}
+
+/// The limit comes first, so that a long name cannot push it out of the entry.
+fn task_queue(request: &UpdateTaskQueueConfigRequest) -> String {
+    let update = request.update_queue_concurrency_limit.as_ref();
+    let limit = match update.map(|update| update.concurrency_limit) {
+        Some(Some(limit)) => format!("concurrency limit {} for ", limit.concurrent_tasks),
+        Some(None) => "no concurrency limit for ".to_owned(),
+        None => String::new(),
+    };
+    format!(
+        "{}: {limit}task queue {}",
+        request.namespace, request.task_queue
+    )
 }
 
 fn attributes<'a>(namespace: &str, names: impl Iterator<Item = &'a String>) -> String {

@@ -48,7 +48,7 @@ impl Host {
     ) -> BoxFuture<'_, Result<Response<R::Answer>, Status>> {
         let (headers, extensions, message) = request.into_parts();
         let mut rpc = TypedCall(message);
-        let incoming = IncomingCall::new(headers, &extensions);
+        let incoming = IncomingCall::new(R::ROW, headers, &extensions);
         Box::pin(async move {
             let (answer, extensions) = self.run_on_connection(&incoming, &mut rpc).await?;
             let message = answer.into_message()?;

@@ -30,6 +30,7 @@ mod refusal;
 mod registrations;
 mod remotes;
 mod services;
+mod task_queue_service;
 mod token;
 mod validate;
 mod versions;

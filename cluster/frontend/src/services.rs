@@ -13,6 +13,7 @@ use proto_services::{
     meridian::{
         audit::v1::audit_service_server::AuditService,
         nexus::v1::nexus_service_server::NexusService,
+        taskqueue::v1::task_queue_service_server::TaskQueueService,
     },
     temporal::{
         api::{
@@ -168,6 +169,11 @@ impl Frontend {
     /// The audit log, for operators.
     pub fn audit_service(&self) -> Arc<impl AuditService + use<>> {
         Arc::new(Audit(self.host.clone()))
+    }
+
+    /// The concurrency limits of task queues, for operators.
+    pub fn task_queue_service(&self) -> Arc<impl TaskQueueService + use<>> {
+        Arc::new(crate::task_queue_service::TaskQueues(self.host.clone()))
     }
 
     /// The gate that admits a call of the public port before it is read.

@@ -21,6 +21,7 @@ pub mod query;
 pub mod reset;
 pub mod schedule;
 pub mod signal;
+pub mod slots;
 pub mod standalone;
 pub mod standalone_operation;
 pub mod start;

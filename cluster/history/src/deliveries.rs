@@ -2,7 +2,8 @@
 //!
 //! In a synchronous namespace, a start is stored a round trip before its response leaves. The
 //! confirmation can time out meanwhile, or the poll can be cancelled. The task would then be
-//! "started" without a worker until its timeout.
+//! "started" without a worker until its timeout. In a task queue with a concurrency limit, such an
+//! attempt would also hold a slot, so its start is withdrawn in any namespace.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +15,7 @@ use cluster_core::{
     },
 };
 use cluster_runtime::{TaskKind, Tasks};
-use cluster_shard::{Shard, ShardError, UpdateError};
+use cluster_shard::{Shard, ShardError, SlotClaim, UpdateError};
 use namespaces::Registry;
 use parking_lot::Mutex;
 use proto_ids::{
@@ -70,8 +71,14 @@ impl Deliveries {
     }
 
     /// Call this under the run's lock, after starting the activity.
-    pub fn of_activity(&self, shard: &Shard, key: &RunKey, activity: &ActivityInfo) -> Delivery {
-        if !self.waits_for_standby(key) {
+    pub fn of_activity(
+        &self,
+        shard: &Shard,
+        key: &RunKey,
+        activity: &ActivityInfo,
+        slot: Option<&SlotClaim>,
+    ) -> Delivery {
+        if slot.is_none() && !self.waits_for_standby(key) {
             return Delivery::default();
         }
         let request_id = activity.request_id.clone();

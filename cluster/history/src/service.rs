@@ -84,6 +84,21 @@ macro_rules! serve {
                 api::admin::await_visibility(&self.engine, request.into_inner()).await.map(Response::new)
             }
 
+            // No quota applies, because a refused poll would end the session and pause its task queue.
+            async fn open_slot_session(
+                &self,
+                request: Request<OpenSlotSessionRequest>,
+            ) -> Result<Response<OpenSlotSessionResponse>, Status> {
+                api::slots::open_session(&self.engine, request.into_inner()).await.map(Response::new)
+            }
+
+            async fn poll_slot_session(
+                &self,
+                request: Request<PollSlotSessionRequest>,
+            ) -> Result<Response<PollSlotSessionResponse>, Status> {
+                api::slots::poll_session(&self.engine, request.into_inner()).await.map(Response::new)
+            }
+
             async fn describe_shards(
                 &self,
                 request: Request<DescribeShardsRequest>,

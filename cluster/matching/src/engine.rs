@@ -3,11 +3,13 @@
 
 mod acquisitions;
 mod adding;
+mod concurrency;
 mod failover;
 mod obsolete;
 mod owners;
 mod probe;
 mod rounds;
+mod slot_session;
 mod sticky;
 mod versions;
 
@@ -52,6 +54,7 @@ use crate::{
     metrics::MatchingMetrics,
     pace::Pace,
     queue::{Part, Queue},
+    slot_count::SlotCount,
     task::Waiting,
     turns,
     workers::Workers,
@@ -95,6 +98,8 @@ pub struct MatchingDeps {
 }
 
 pub(crate) struct Engine {
+    /// For the tasks that it spawns.
+    this: Weak<Self>,
     pub(crate) store: Arc<dyn TaskQueueStore>,
     pub(crate) history: HistoryClient,
     pub(crate) matching: MatchingClient,
@@ -112,6 +117,8 @@ pub(crate) struct Engine {
     version_keys: Mutex<HashMap<TaskQueueKey, Vec<TaskQueueKey>>>,
     /// By the key of the unversioned queue.
     paces: Mutex<HashMap<TaskQueueKey, Weak<Mutex<Pace>>>>,
+    /// By the key of the unversioned queue, for task queues with a concurrency limit.
+    slot_counts: Mutex<HashMap<TaskQueueKey, Weak<SlotCount>>>,
     /// Callers that wait for a worker's answer to a query, by query id.
     pub(crate) queries: Answers<RespondQueryTaskCompletedRequest>,
     /// The same of Nexus tasks.
@@ -133,7 +140,8 @@ impl Engine {
             ..
         } = deps;
         let (backlog, inboxes) = Backlog::new(deps.backlog_writers);
-        let engine = Arc::new(Self {
+        let engine = Arc::new_cyclic(|this| Self {
+            this: this.clone(),
             store: store.clone(),
             history: deps.history,
             matching: deps.matching,
@@ -151,6 +159,7 @@ impl Engine {
             queues: Mutex::default(),
             version_keys: Mutex::default(),
             paces: Mutex::default(),
+            slot_counts: Mutex::default(),
             evictions: Evictions::default(),
             queries: Answers::new(),
             nexus_tasks: Answers::new(),
@@ -244,6 +253,8 @@ impl Engine {
                 .await
                 .map_err(unreadable)?;
             self.reorder_if_short(&queue).await?;
+            // After the refill, which under a limit per key can pass the whole backlog.
+            self.limit_concurrency(&queue);
             self.join_family(&queue);
             Ok::<_, Status>(queue)
         };
@@ -287,6 +298,12 @@ impl Engine {
         let namespace = self.registry.by_id(&queue.key.namespace_id)?;
         let config = namespace.task_queue_config(&queue.base().name, queue.key.kind);
         config.cloned()
+    }
+
+    /// Reads the changes of namespaces that other hosts have stored.
+    pub(crate) async fn catch_up_with_namespaces(&self) -> Result<(), Status> {
+        let caught_up = self.registry.catch_up().await;
+        caught_up.map_err(|error| status::unavailable(error.to_string()))
     }
 
     /// The queue if it is loaded.
@@ -382,12 +399,14 @@ impl Engine {
         let mut all = self.all();
         all.retain(|queue| round == Round::All || !queue.is_at_rest());
         self.metrics.backlogs(all.iter().map(Arc::as_ref), round);
+        self.metrics.slots(&self.slot_counts());
         let mut loading = HashMap::default();
         for queue in all {
             // A task can arrive, or come back from a canceled poll, just after a shutdown.
             self.return_sticky_tasks(&queue);
             queue.look();
             self.configure(&queue);
+            self.limit_concurrency(&queue);
             match queue.delete_finished(self.store.as_ref()).await {
                 Ok(()) => {}
                 Err(StoreError::Fenced(_)) => {

@@ -52,12 +52,14 @@ impl KeyRates {
         self.per_second.is_some()
     }
 
+    /// Whether the rate is zero.
+    pub fn are_stopped(&self) -> bool {
+        self.per_second.is_some_and(|rate| rate <= 0.0)
+    }
+
     /// When the next task of the key may go; `None` for never.
     pub fn next(&self, key: &str) -> Option<Timestamp> {
-        match self.per_second {
-            Some(rate) if rate <= 0.0 => None,
-            _ => Some(self.next.get(key).copied().unwrap_or_default()),
-        }
+        (!self.are_stopped()).then(|| self.next.get(key).copied().unwrap_or_default())
     }
 
     /// What the key weighs: as configured, else as its task says.

@@ -22,6 +22,8 @@ mod polls;
 mod queue;
 mod quota;
 mod service;
+mod slot_count;
+mod slots;
 mod task;
 mod turns;
 mod workers;

@@ -25,6 +25,9 @@ pub type Slot = u64;
 /// Where a task stands: its priority, its turn (0 for none), and when it came.
 pub type Place = (i32, i64, Slot);
 
+/// Whether a fairness key is at its concurrency limit.
+pub type IsKeyFull<'a> = &'a dyn Fn(&str) -> bool;
+
 /// A match that can be made now.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<P, T> {
@@ -41,7 +44,7 @@ pub enum Step<P, T> {
 pub struct Matcher<P, T> {
     pollers: VecDeque<(Slot, P)>,
     tasks: BTreeMap<Place, T>,
-    /// Built when the rates of fairness keys are first applied.
+    /// Built when the rates or concurrency limits of fairness keys are first applied.
     by_key: Option<Box<KeyIndex>>,
     next_slot: Slot,
     /// Slots given to tasks that go to the front; they fall.
@@ -216,9 +219,31 @@ impl<P, T> Matcher<P, T> {
         }
     }
 
+    /// Checks a key again that was at its concurrency limit.
+    pub fn wake_key(&mut self, key: &Arc<str>) {
+        if let Some(index) = &mut self.by_key {
+            index.wake(key.clone());
+        }
+    }
+
+    /// Checks all keys again.
+    pub fn wake_all_keys(&mut self) {
+        self.by_key = None;
+    }
+
     /// The next pair, when there is one and the rates allow it. `terms` tells what a task has to wait for: queries neither
     /// wait nor count.
     pub fn step(&mut self, now: Timestamp, terms: impl Fn(&T) -> Terms<'_>) -> Step<P, T> {
+        self.step_among_keys(now, terms, None)
+    }
+
+    /// Like [`Self::step`], but passes over the keys that are full, until they are woken.
+    pub fn step_among_keys(
+        &mut self,
+        now: Timestamp,
+        terms: impl Fn(&T) -> Terms<'_>,
+        is_full: Option<IsKeyFull<'_>>,
+    ) -> Step<P, T> {
         let Some((place, first)) = self.tasks.first_key_value() else {
             return Step::Idle;
         };
@@ -235,19 +260,21 @@ impl<P, T> Matcher<P, T> {
             }
             let generation = pace.keys.generation();
             self.by_key.take_if(|index| index.generation != generation);
-            if pace.keys.are_limited() {
+            if pace.keys.are_limited() || is_full.is_some() {
                 let tasks = self.tasks.iter().map(|(place, task)| (*place, terms(task)));
                 let index = self
                     .by_key
                     .get_or_insert_with(|| Box::new(KeyIndex::new(generation, tasks)));
-                place = match index.next(&pace.keys, now) {
+                place = match index.next(&pace.keys, is_full, now) {
                     Next::Task(place) => place,
                     Next::WaitUntil(until) => {
                         self.held_back_at = Some(now);
                         return Step::Wait(until);
                     }
                     Next::Never => {
-                        self.held_back_at = Some(now);
+                        if pace.keys.are_stopped() {
+                            self.held_back_at = Some(now);
+                        }
                         return Step::Idle;
                     }
                 };

@@ -1,15 +1,19 @@
 //! Metric names of matching: Temporal's where it counts the same, `meridian_` before the others. Task queues are named
 //! by users: only so many are distinguished, and sticky ones, of which every worker has its own, share a name.
 
+use std::sync::Arc;
+
 use cluster_runtime::telemetry::{Bounded, Metrics};
 use namespaces::Registry;
 use prometheus::{GaugeVec, HistogramVec, IntCounterVec, IntGaugeVec};
 use proto_ids::Timestamp;
 use proto_messages::{temporal::api::enums::v1::TaskQueueType, time::from_proto};
+use schema_store::task_queue::TaskQueueKey;
 
 use crate::{
     engine::Round,
     queue::{Part, Queue},
+    slot_count::{CountState, SlotCount},
     task::{Origin, Waiting},
 };
 
@@ -33,11 +37,15 @@ pub(crate) struct MatchingMetrics {
     backlog: IntGaugeVec,
     backlog_age: GaugeVec,
     unpolled: IntCounterVec,
+    slots_in_use: IntGaugeVec,
+    slots_limit: IntGaugeVec,
+    slots_paused: IntGaugeVec,
 }
 
 impl MatchingMetrics {
     pub(crate) fn new(metrics: &Metrics, registry: Registry) -> Self {
         const QUEUE: &[&str] = &["service_name", "namespace", "taskqueue", "task_type"];
+        const LIMITED: &[&str] = &["namespace", "taskqueue"];
         Self {
             registry,
             labelled: Bounded::new(QUEUES_LABELLED),
@@ -81,6 +89,21 @@ impl MatchingMetrics {
                 "no_poller_tasks",
                 "Tasks written to the backlog of a task queue that no worker has polled in the last ten seconds.",
                 QUEUE,
+            ),
+            slots_in_use: metrics.gauges(
+                "meridian_task_queue_slots_in_use",
+                "Started activity attempts of a task queue with a concurrency limit. Absent while they are unknown.",
+                LIMITED,
+            ),
+            slots_limit: metrics.gauges(
+                "meridian_task_queue_slots_limit",
+                "The concurrency limit of a whole task queue.",
+                LIMITED,
+            ),
+            slots_paused: metrics.gauges(
+                "meridian_task_queue_slots_paused",
+                "1 while a task queue with a concurrency limit dispatches nothing, because a shard has not reported its attempts.",
+                LIMITED,
             ),
         }
     }
@@ -150,6 +173,27 @@ impl MatchingMetrics {
                 let oldest = self.backlog_age.with_label_values(labels);
                 oldest.set(oldest.get().max(age));
             });
+        }
+    }
+
+    /// The slots of these task queues. Those that share a label are added up.
+    pub(crate) fn slots(&self, counts: &[(TaskQueueKey, Arc<SlotCount>)]) {
+        self.slots_in_use.reset();
+        self.slots_limit.reset();
+        self.slots_paused.reset();
+        for (key, count) in counts {
+            let namespace = self.registry.by_id(&key.namespace_id);
+            let namespace = namespace.as_ref().map_or(UNKNOWN, |n| n.name.as_str());
+            let labels = [namespace, self.labelled.label(&key.name)];
+            let is_paused = matches!(*count.state.borrow(), CountState::Paused(_));
+            (self.slots_paused.with_label_values(&labels)).add(is_paused.into());
+            let slots = count.slots.lock();
+            if let Some(in_use) = slots.in_use() {
+                (self.slots_in_use.with_label_values(&labels)).add(in_use as i64);
+            }
+            if let Some(limit) = slots.limits().total {
+                (self.slots_limit.with_label_values(&labels)).add(limit.into());
+            }
         }
     }
 

@@ -6,6 +6,8 @@
 mod advice;
 mod assigned;
 mod checks;
+mod concurrency;
+mod deferred;
 mod heads;
 mod inherited;
 mod meter;
@@ -47,6 +49,7 @@ use versions::Versioning;
 
 use crate::{
     matcher::{Matcher, Place, Slot, Step},
+    slot_count::SlotCount,
     task::{Fate, Origin, Waiting},
 };
 
@@ -126,6 +129,8 @@ struct State {
     worker_limit: Option<f64>,
     /// As operators want it.
     config: Option<Box<TaskQueueConfig>>,
+    /// Set in a root partition while its task queue has a concurrency limit.
+    slots: Option<Arc<SlotCount>>,
 }
 
 impl Queue {
@@ -164,6 +169,7 @@ impl Queue {
                 pumps_at: None,
                 worker_limit: None,
                 config: None,
+                slots: None,
             }),
             reading: AtomicBool::new(false),
             store_access: Default::default(),
@@ -243,7 +249,9 @@ impl Queue {
         let likely = state.matcher.pollers() > 0
             || (self.part == Part::Root && now.since(state.last_poll) < POLLER_RECENT);
         // A held task would overtake the unread tasks of its priority.
-        let is_behind = state.backlog.has_unread(task.priority()) || state.outlasts(HOLD, now);
+        let is_behind = state.backlog.has_unread(task.priority())
+            || state.backlog.defers_key_of(&task.request)
+            || state.outlasts(HOLD, now);
         if state.closed || !likely || state.held >= HELD_LIMIT || is_behind {
             return Err(Box::new(task));
         }
@@ -298,7 +306,8 @@ impl Queue {
 
     fn pair(self: &Arc<Self>, state: &mut State, now: Timestamp) {
         while !state.is_paused() {
-            match state.matcher.step(now, Waiting::terms) {
+            let (step, slot) = state.step(now);
+            match step {
                 Step::Idle => return,
                 Step::Wait(until) => {
                     // One timer does for all who wait.
@@ -328,6 +337,7 @@ impl Queue {
                         task: Some(Box::new(task)),
                         waited: now.since(poller.since),
                         queue: Arc::downgrade(self),
+                        slot: slot.map(Box::new),
                     };
                     if let Err(mut back) = poller.hand.send(assigned)
                         && let Some(task) = back.task.take()
@@ -356,6 +366,7 @@ impl Queue {
         state.closed = true;
         state.matcher.remove_pollers(|_| true);
         state.held = 0;
+        state.slots = None;
         for task in state.matcher.take_tasks() {
             if let Origin::Held(caller) = task.origin {
                 // A caller that left does not need to know.

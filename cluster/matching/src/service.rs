@@ -9,7 +9,7 @@ use proto_ids::TaskId;
 use proto_messages::{
     Wire,
     meridian::history::v1::ProbeHostResponse,
-    meridian::{matching::v1::*, nexus::v1::NexusAnswer},
+    meridian::{matching::v1::*, nexus::v1::NexusAnswer, taskqueue::v1::SlotUse},
     temporal::api::{
         enums::v1::{TaskQueueKind, TaskQueueType},
         taskqueue::v1::TaskQueue,
@@ -31,6 +31,7 @@ use crate::{
 };
 
 mod describe;
+mod describe_slots;
 mod describe_versions;
 mod eviction;
 mod nexus;
@@ -87,6 +88,13 @@ impl MatchingService {
         kind: i32,
     ) -> Result<Response<AddTaskResponse>, Status> {
         let request = request.into_inner();
+        if request.partition != 0 {
+            let root = key_of(&request.namespace_id, request.task_queue.as_ref(), kind, 0);
+            // Only the root has the slots. The caller sends it an unmatched task.
+            if self.engine.concurrency_limits(&root).is_some() {
+                return Ok(Response::new(AddTaskResponse::default()));
+            }
+        }
         let queue = self
             .queue(
                 &request.namespace_id,
@@ -338,6 +346,14 @@ impl matching_service_server::MatchingService for MatchingService {
         request: Request<DescribeTaskQueueRequest>,
     ) -> Result<Response<api::DescribeTaskQueueResponse>, Status> {
         self.describe(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn describe_slots(
+        &self,
+        request: Request<DescribeSlotsRequest>,
+    ) -> Result<Response<SlotUse>, Status> {
+        let described = self.slots_described(request.into_inner()).await;
+        described.map(Response::new)
     }
 
     async fn list_task_queue_partitions(

@@ -141,11 +141,16 @@ pub(crate) fn priority(request: &AddTaskRequest) -> i32 {
     }
 }
 
+/// The fairness key of a task; empty for none.
+pub(crate) fn fairness_key(request: &AddTaskRequest) -> &str {
+    request.priority.as_ref().map_or("", |p| &p.fairness_key)
+}
+
 /// The fairness key and the weight of a task.
 pub(crate) fn terms(request: &AddTaskRequest) -> Terms<'_> {
     let priority = request.priority.as_ref();
     Terms::Limited {
-        key: priority.map_or("", |p| &p.fairness_key),
+        key: fairness_key(request),
         weight: priority.map_or(1.0, |p| p.fairness_weight),
     }
 }

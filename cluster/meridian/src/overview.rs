@@ -10,7 +10,16 @@ const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Setup",
         &[
-            "up", "pair", "server", "witness", "gateway", "schema", "certs", "cluster", "migrate",
+            "up",
+            "pair",
+            "server",
+            "witness",
+            "gateway",
+            "schema",
+            "certs",
+            "cluster",
+            "migrate",
+            "task-queue",
         ],
     ),
     (

@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// How the paths begin that are for peers and operators.
-const GUARDED: [&str; 7] = [
+const GUARDED: [&str; 8] = [
     "temporal.api.operatorservice.v1.OperatorService/AddOrUpdateRemoteCluster",
     "temporal.api.operatorservice.v1.OperatorService/RemoveRemoteCluster",
     proto_rpcs::ADMIN_SERVICE.name,
@@ -46,6 +46,7 @@ const GUARDED: [&str; 7] = [
     "meridian.audit.v1.",
     "meridian.failover.v1.",
     "meridian.backup.v1.",
+    "meridian.taskqueue.v1.",
 ];
 
 /// What clusters ask of one another's admin service: streams, namespaces and histories. Which namespace a request is about is

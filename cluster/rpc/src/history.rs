@@ -112,6 +112,37 @@ impl HistoryClient {
             .count()
     }
 
+    /// Opens a slot session on one member. It is never retried, like its polls.
+    pub async fn open_slot_session(
+        &self,
+        member: &Member,
+        request: OpenSlotSessionRequest,
+    ) -> Result<OpenSlotSessionResponse, Status> {
+        let response = match self.0.route.member(member)? {
+            Target::Local(service) => service.open_slot_session(request.into_request()).await,
+            Target::Remote(channel) => client(channel).open_slot_session(request).await,
+        };
+        response.map(Response::into_inner)
+    }
+
+    /// Waits for the next changes of a member's slot session.
+    pub async fn poll_slot_session(
+        &self,
+        member: &Member,
+        request: PollSlotSessionRequest,
+    ) -> Result<PollSlotSessionResponse, Status> {
+        let response = match self.0.route.member(member)? {
+            Target::Local(service) => service.poll_slot_session(request.into_request()).await,
+            Target::Remote(channel) => client(channel).poll_slot_session(request).await,
+        };
+        response.map(Response::into_inner)
+    }
+
+    /// The number of shards in the cluster.
+    pub fn shard_count(&self) -> i32 {
+        self.0.shard_count
+    }
+
     /// Asks one member whether it can commit.
     pub async fn probe_host(&self, member: &Member) -> Result<ProbeHostResponse, Status> {
         let response = match self.0.route.member(member)? {

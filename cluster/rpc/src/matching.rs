@@ -210,6 +210,8 @@ by_key! {
             r.request.as_ref().map_or(WORKFLOW, |q| q.task_queue_type),
             r.partition(),
         );
+    describe_slots(DescribeSlotsRequest) -> proto_messages::meridian::taskqueue::v1::SlotUse,
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), ACTIVITY, 0);
     list_task_queue_partitions(ListTaskQueuePartitionsRequest) -> api::ListTaskQueuePartitionsResponse,
         |r| key(&r.namespace_id, r.request.as_ref().and_then(|q| q.task_queue.as_ref()), WORKFLOW, 0);
     record_worker_heartbeat(RecordWorkerHeartbeatRequest) -> Empty, |r| Ok(r.namespace_id.clone());

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use cluster_core::task::Category;
 use cluster_shard_state::{
-    Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite, SpillKey, StoredChange,
+    Exhausted, Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite, SpillKey,
+    StartedAttempt, StoredChange,
 };
 use parking_lot::Mutex;
-use proto_ids::{RunId, ShardId, TaskId, Timestamp};
+use proto_ids::{RunId, RunKey, ShardId, TaskId, Timestamp};
+use schema_store::spill::SpillWrites;
 
 use crate::{
     cache::Entry,
-    commit::{Committed, CommittedRun, Followers, Owner},
+    commit::{Committed, CommittedRun, Followers, Owner, SlotCommit},
     shard::{Executable, Shard, TimerAction},
 };
 
@@ -51,6 +53,18 @@ impl Followers for Shard {
 
     fn abort(&self, tasks: &[(QueuedTask, Placement)], rescheduled: &[Rescheduled]) {
         self.0.queues.abort(tasks, rescheduled);
+    }
+
+    fn plan_slots(
+        &self,
+        writes: Vec<(RunKey, Vec<StartedAttempt>)>,
+        spill: &mut SpillWrites,
+    ) -> Result<Vec<SlotCommit>, Exhausted> {
+        self.plan_slot_logs(writes, spill)
+    }
+
+    fn slots_committed(&self, _: &Committed, commit: SlotCommit) {
+        self.commit_slots(commit);
     }
 
     fn committed(&self, proof: &Committed, run: CommittedRun) {

@@ -16,6 +16,6 @@ pub(crate) use advance::Advance;
 pub(crate) use change::CommittedChange;
 pub(crate) use driver::Driver;
 pub(crate) use lane::Lane;
-pub(crate) use port::{CommittedRun, Followers, Owner, Workflow};
+pub(crate) use port::{CommittedRun, Followers, Owner, SlotCommit, Workflow};
 pub(crate) use ticket::{Committed, Pending, Ticket};
 pub(crate) use write::{Progress, QueueWrite, Unit, Write};

@@ -362,6 +362,7 @@ impl Shards {
         let first = *shard.replication_watermark().borrow();
         tracing::info!(shard = %id, range = %record.range, "acquired the shard");
         rollback::continue_on(&shard, basis);
+        shard.create_slot_indexes();
         *slot.shard.write() = Some(shard.clone());
         self.count_owned();
         host.meters.shards_acquired.inc();

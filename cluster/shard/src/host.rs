@@ -20,7 +20,7 @@ use schema_store::Store;
 use crate::{
     background::Background, barriers::Frozen, collected::CollectedTasks, commit_times::CommitTimes,
     error::TxnError, gate::Gate, limits::NamespaceLimits, metrics::Meters, options::ShardsOptions,
-    rejections::Rejections,
+    rejections::Rejections, slot_sessions::SlotSessions,
 };
 
 /// Visibility rows that the store has not accepted yet.
@@ -64,6 +64,7 @@ pub(crate) struct Host {
     pub(crate) frozen: Frozen,
     pub(crate) gate: Gate,
     pub(crate) collected: CollectedTasks,
+    pub(crate) slot_sessions: SlotSessions,
     pub(crate) rejections: Mutex<Rejections>,
     pub(crate) commit_times: Mutex<CommitTimes>,
     /// The visibility writers whose rows are being written or retried.
@@ -99,6 +100,7 @@ impl Host {
             frozen: Frozen::default(),
             gate: Gate::default(),
             collected: CollectedTasks::default(),
+            slot_sessions: SlotSessions::default(),
             rejections: Mutex::default(),
             commit_times: Mutex::default(),
             unwritten_rows: Default::default(),
@@ -116,6 +118,13 @@ impl Host {
 
     pub(crate) fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.deps.env.clock.now_nanos())
+    }
+
+    /// Returns the namespaces in which a task queue has a concurrency limit.
+    pub(crate) fn with_concurrency_limits(&self) -> Vec<Arc<Namespace>> {
+        let mut all = self.deps.registry.all();
+        all.retain(|namespace| !namespace.limited_task_queues().is_empty());
+        all
     }
 
     pub(crate) fn note_stall(&self, id: &NamespaceId) {

@@ -63,6 +63,10 @@ mod rollback;
 mod run_metrics;
 mod scrub;
 mod shard;
+mod slot_commits;
+mod slot_indexes;
+mod slot_sessions;
+mod slots;
 mod small_batches;
 pub mod stored;
 mod stored_timers;
@@ -78,8 +82,8 @@ mod write_stats;
 pub use change_log::RunRemoval;
 pub use cluster_shard_state::{
     AckRefused, ChangedRuns, Confirmation, EndOfRun, ExecutionMode, HistoryBatch, LogPage,
-    LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, backup_reader,
-    reader_name,
+    LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, SlotEvent,
+    StartedAttempt, backup_reader, reader_name,
 };
 pub use compressed_rows::read_history_rows;
 pub use controller::{Acquisition, Shards};
@@ -92,10 +96,12 @@ pub use limits::{COMMIT_LANES, EXTERNAL_PAYLOADS, SETTINGS};
 pub use options::ShardsOptions;
 pub use probe::{CommitHealth, CommitProbe};
 pub use queue::{Executor, Executors, Removal};
-pub use record::{DlqEntry, RecordError};
+pub use record::{DlqEntry, RecordError, slot_log_namespace};
 pub use schema_store::execution::CurrentRecord;
 pub use scrub::{Scrub, Scrubbed};
 pub use shard::{Deletion, Shard};
+pub use slot_sessions::{LimitedQueue, SlotChange, SlotSnapshot, SlotTicket};
+pub use slots::SlotClaim;
 pub use tombstones::{TOMBSTONES, tombstones};
 pub use transact::Updated;
 pub use txn::{

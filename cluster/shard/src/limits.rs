@@ -9,7 +9,7 @@ use cluster_runtime::{
     settings::{FOREVER, UNLIMITED},
 };
 use cluster_shard_state::TailLimit;
-use namespaces::{Clusters, Namespace, limits};
+use namespaces::{CONCURRENCY_LIMITS_FROM, Clusters, Namespace, limits};
 use parking_lot::Mutex;
 use proto_ids::{FormatLevel, NamespaceId, maps::HashMap};
 use tokio::sync::watch;
@@ -196,6 +196,11 @@ impl NamespaceLimits {
             reset_points_limit: s.get_for_namespace(&RESET_POINTS, name),
             continue_as_new_min_interval: s.get_for_namespace(&MIN_INTERVAL, name),
             eager_activities: s.get_for_namespace(&EAGER, name) && !namespace.is_inert_copy(),
+            limited_task_queues: if CONCURRENCY_LIMITS_FROM <= level {
+                namespace.limited_task_queues()
+            } else {
+                Default::default()
+            },
             waits_for_standby: namespace.confirming_standby().is_some(),
             checks_workers: namespace.reconnect_timeout().is_some() && level >= FormatLevel::V6,
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),

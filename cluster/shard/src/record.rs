@@ -10,6 +10,7 @@ use schema_store::execution::{BranchRecord, ItemRowKey, ItemWrite, RunRecord};
 
 mod ack_levels;
 mod dlq;
+mod slot_log;
 mod spill;
 mod task;
 
@@ -20,6 +21,8 @@ pub(crate) use ack_levels::{decode_ack_levels, encode_ack_levels};
 pub use cluster_core::RecordError;
 pub use dlq::DlqEntry;
 pub(crate) use dlq::{decode_dlq_entry, encode_dlq_entry};
+pub use slot_log::slot_log_namespace;
+pub(crate) use slot_log::{decode_slot_page, encode_slot_page, slot_log_name};
 pub(crate) use spill::{decode_spill_page, encode_spill_page};
 pub(crate) use task::{decode_change, decode_tasks, encode_outbox_row, encode_tasks, run_of_tasks};
 

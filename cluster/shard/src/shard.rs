@@ -35,6 +35,7 @@ use crate::{
     notify::Watchers,
     opaque::Opaque,
     queues::Queues,
+    slot_indexes::SlotIndexes,
     taken::Taken,
     write_stats::WriteStats,
 };
@@ -107,6 +108,7 @@ pub(crate) struct ShardInner {
     pub(crate) event_cache: EventCache,
     pub(crate) damaged_runs: DamagedRuns,
     pub(crate) late_rows: LateRows,
+    pub(crate) slot_indexes: Mutex<SlotIndexes>,
     /// Runs whose tasks have to be generated again.
     pub(crate) regenerations: Mutex<Regenerations<Arc<Entry>>>,
     /// Entries with write-behind state.
@@ -176,6 +178,7 @@ impl Shard {
                 event_cache: EventCache::default(),
                 damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),
                 late_rows: LateRows::new(range),
+                slot_indexes: Mutex::default(),
                 regenerations: Mutex::default(),
                 write_behind: Mutex::default(),
                 spilled_tasks: AtomicI64::new(0),
@@ -318,6 +321,7 @@ impl Shard {
         self.0.wait_list.lock().clear();
         self.measure_spill(&self.0.queues.state.lock().spill);
         self.0.watchers.clear();
+        self.0.host.slot_sessions.end_covering(self.id());
         self.0.event_cache.clear(&self.0.host);
         self.0.host.lost.notify_one();
     }

@@ -107,6 +107,9 @@ impl StoredShard {
 
     async fn read_spill(&mut self, store: &Store, shard: ShardId) -> Result<(), ShardError> {
         for extent in store.execution.spill_list(shard).await? {
+            if record::slot_log_namespace(&extent.queue).is_some() {
+                continue;
+            }
             let after = SpillPosition {
                 shard,
                 queue: extent.queue,

@@ -65,6 +65,14 @@ groups:
           summary: Cluster {{ $labels.cluster }} fails to archive closed runs.
           runbook_url: docs/guides/archival.md
 
+      - alert: MeridianTaskQueuePaused
+        expr: max by (cluster, namespace, taskqueue) (meridian_task_queue_slots_paused) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Task queue {{ $labels.taskqueue }} of {{ $labels.namespace }} dispatches nothing, because its slots in use are unknown.
+          runbook_url: docs/guides/limit-concurrency.md#see-the-slots
+
       - alert: MeridianBackupBehind
         expr: time() - max by (cluster, namespace) (meridian_backup_restorable_timestamp_seconds) > 120
         for: 5m

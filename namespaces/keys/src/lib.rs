@@ -7,6 +7,7 @@
 mod backup;
 mod callback_keys;
 mod durability;
+mod key_limit;
 mod moving;
 mod phase;
 mod policy;
@@ -17,6 +18,7 @@ pub use backup::{
 };
 pub use callback_keys::{CALLBACK_KEYS_KEY, KeyRequest, KeyRoles};
 pub use durability::{DURABILITY_KEY, DurabilityRequest, SyncPair};
+pub use key_limit::{InvalidKeyLimit, KEY_LIMIT_PREFIX, KeyLimitSetting};
 pub use moving::{InvalidMove, MOVE_KEY, Move, MoveStage};
 pub use phase::{DatabasePair, PhaseRecord, SYNC_PHASE_KEY, SyncPhase};
 pub use policy::{AUTOMATIC_FAILOVER_KEY, InvalidSetting, Policy, Setting};

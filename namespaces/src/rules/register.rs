@@ -87,6 +87,7 @@ pub fn register(
     }
     super::durability::apply(&topology.current, None, &mut namespace)?;
     crate::reconnect_timeout::check(topology, None, &namespace)?;
+    crate::concurrency::check(topology, None, &namespace)?;
     crate::backup::check(topology, None, &namespace)?;
     crate::moving::check(None, &namespace)?;
     Ok(Change::of(None, namespace))

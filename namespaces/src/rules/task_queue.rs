@@ -11,7 +11,9 @@ use proto_messages::{
     meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues, Deployment},
     temporal::{
         api::{
-            taskqueue::v1::{ConfigMetadata, RateLimitConfig, TaskQueueConfig},
+            taskqueue::v1::{
+                ConcurrencyLimitConfig, ConfigMetadata, RateLimitConfig, TaskQueueConfig,
+            },
             workflowservice::v1::{
                 UpdateTaskQueueConfigRequest, update_task_queue_config_request::RateLimitUpdate,
             },
@@ -47,16 +49,26 @@ pub fn configure_task_queue(
     let mut after = before.clone();
     let key = (wanted.task_queue.clone(), wanted.task_queue_type);
     let config = after.task_queues.entry(key).or_default();
+    let metadata = |reason: &str| ConfigMetadata {
+        reason: reason.to_owned(),
+        update_identity: wanted.identity.clone(),
+        update_time: Some(time::to_proto(stamp.now)),
+    };
     let limit = |update: &RateLimitUpdate| {
         Some(RateLimitConfig {
             rate_limit: update.rate_limit,
-            metadata: Some(ConfigMetadata {
-                reason: update.reason.clone(),
-                update_identity: wanted.identity.clone(),
-                update_time: Some(time::to_proto(stamp.now)),
-            }),
+            metadata: Some(metadata(&update.reason)),
         })
     };
+    // A removal is stored only if there was a limit, because an older peer would drop its record.
+    if let Some(update) = &wanted.update_queue_concurrency_limit
+        && (update.concurrency_limit.is_some() || config.queue_concurrency_limit.is_some())
+    {
+        config.queue_concurrency_limit = Some(ConcurrencyLimitConfig {
+            concurrency_limit: update.concurrency_limit,
+            metadata: Some(metadata(&update.reason)),
+        });
+    }
     if let Some(update) = &wanted.update_queue_rate_limit {
         config.queue_rate_limit = limit(update);
     }

@@ -106,6 +106,7 @@ pub fn update(
     }
     super::durability::apply(&topology.current, Some(before), &mut after)?;
     crate::reconnect_timeout::check(topology, Some(before), &after)?;
+    crate::concurrency::check(topology, Some(before), &after)?;
     crate::backup::check(topology, Some(before), &after)?;
     crate::moving::check(Some(before), &after)?;
     if before.is_global && fails_over && differs(before, &after) {

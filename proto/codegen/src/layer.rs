@@ -32,6 +32,7 @@ impl Layer {
                 "meridian/matching/",
                 "meridian/nexus/",
                 "meridian/record/",
+                "meridian/taskqueue/",
                 "temporal/server/api/clock/",
                 "temporal/server/api/cluster/",
                 "temporal/server/api/common/",

@@ -188,6 +188,8 @@ mutants! {
     CopyKeepsCallers = "copy-keeps-callers",
     /// A restore applies the parent-close policy of every closed run again.
     CopyRepeatsClose = "copy-repeats-close",
+    /// A shard's new owner does not count the attempts that were started before it.
+    SlotsForgotten = "slots-forgotten",
 }
 
 #[cfg(debug_assertions)]

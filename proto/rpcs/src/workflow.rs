@@ -67,7 +67,7 @@ pub(crate) const RPCS: &[Rpc] = &[
     // Task queues.
     served("DescribeTaskQueue",                            READ),
     served("ListTaskQueuePartitions",                      READ_LOCAL),
-    served("UpdateTaskQueueConfig",                        WRITE).once(),
+    served("UpdateTaskQueueConfig",                        WRITE).once().audited(),
 
     // Lists.
     served("ListWorkflowExecutions",                       LIST),

@@ -5,6 +5,7 @@
 //! So is the [`verdict`] that follows from their results.
 
 pub(crate) mod checks;
+mod concurrency;
 pub(crate) mod durability;
 mod event_fields;
 pub(crate) mod evidence;

@@ -76,10 +76,8 @@ async def newer_context_has_a_length_limit(t: Steps) -> None:
 
 @case
 async def newer_options_are_rejected(t: Steps) -> None:
-    queue: Json = {"taskQueue": t.name, "taskQueueType": "TASK_QUEUE_TYPE_ACTIVITY"}
     poll: Json = {"taskQueue": {"name": t.name}, "sessionOptions": {"multiSession": {}}}
     requests: dict[str, Json] = {
-        "UpdateTaskQueueConfig": queue | {"updateQueueConcurrencyLimit": {"concurrencyLimit": {}}},
         "CreateSchedule": schedule(t) | {"initialPatch": {"timeSkippingConfig": {"enabled": True}}},
         "PollWorkflowTaskQueue": poll,
         "PollActivityTaskQueue": poll,

@@ -11,7 +11,7 @@ use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest
 use proto_replication::meridian::replication::v1::Verification;
 use tonic::Status;
 
-use super::operation;
+use super::{concurrency, operation};
 use crate::{
     format,
     layout::{Page, Section},
@@ -48,16 +48,19 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
             "It exists only in {}. Add a cluster with `meridian namespace update`.",
             namespace.active
         );
+        let limits = concurrency::card(visit, name).await;
         let body = html! {
             (heading(name, html! {}))
             div.card { (widgets::empty(Icon::Server, "This namespace is not replicated", &text)) }
+            (limits)
         };
         return Ok(Page::new(name, Section::Overview, body));
     };
     let clusters = [&namespace.active, target];
-    let (snapshot, facts, history) = tokio::join!(
+    let (snapshot, facts, limits, history) = tokio::join!(
         Snapshot::read(visit, name),
         join_all(clusters.map(|cluster| facts(visit, &namespace, cluster))),
+        concurrency::card(visit, name),
         history(visit, name),
     );
     let snapshot = snapshot?;
@@ -76,6 +79,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
                 widgets::empty(Icon::Spinner, "Running the checks", "This compares both clusters, and changes nothing.")))
         }
         (workers(clusters, &facts, &replica))
+        (limits)
         (history)
     };
     Ok(Page::new(name, Section::Overview, body).refreshed(snapshot.refresh()))

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_audit::Actor;
 use cluster_authorization::Caller;
 use cluster_rpc::{
     Connection, Gated, deadline,
@@ -31,6 +32,8 @@ pub(crate) struct Call {
     pub(crate) caller: Option<Caller>,
     /// Whether the events that it writes name the caller.
     pub(crate) records_caller: bool,
+    /// Set if the call is audited. Its handler writes the entries, in the cluster that serves it.
+    pub(crate) actor: Option<Box<Actor>>,
 }
 
 /// A call as it came in.
@@ -38,6 +41,7 @@ pub(super) struct IncomingCall {
     pub(super) headers: Arc<MetadataMap>,
     pub(super) redirection: RedirectionHeaders,
     pub(super) deadline: Option<Instant>,
+    pub(super) actor: Option<Box<Actor>>,
     /// A gate has let its class's share in already.
     pub(super) is_gated: bool,
     /// The caller, where calls are authorized.
@@ -51,8 +55,15 @@ pub(super) struct IncomingCall {
 }
 
 impl IncomingCall {
-    pub(super) fn new(headers: MetadataMap, extensions: &Extensions) -> Self {
+    pub(super) fn new(
+        row: &proto_rpcs::Rpc,
+        headers: MetadataMap,
+        extensions: &Extensions,
+    ) -> Self {
         Self {
+            actor: row
+                .is_audited
+                .then(|| Box::new(origin::actor(&headers, extensions))),
             redirection: RedirectionHeaders::read(&headers),
             deadline: deadline::timeout_of(&headers).map(|d| Instant::now() + d),
             headers: Arc::new(headers),

@@ -224,6 +224,7 @@ impl Host {
             incoming.caller.is_some() && self.limits(name).get(&limits::PRINCIPAL_PROPAGATION);
         Call {
             records_caller,
+            actor: incoming.actor.clone(),
             namespace,
             deadline: incoming.deadline,
             poller_id,

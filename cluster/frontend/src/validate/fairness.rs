@@ -1,4 +1,4 @@
-//! Changes to the configuration of a task queue: its rate limits, and the weights of fairness keys.
+//! Changes to the configuration of a task queue: its rate and concurrency limits, and the weights of fairness keys.
 
 use proto_messages::temporal::api::{
     enums::v1::TaskQueueType,
@@ -21,12 +21,7 @@ pub(crate) fn task_queue_config(
     request: &UpdateTaskQueueConfigRequest,
     limits: Limits<'_>,
 ) -> Checked {
-    // An update without a limit removes the limit, so it already holds.
-    if let Some(update) = &request.update_queue_concurrency_limit
-        && update.concurrency_limit.is_some()
-    {
-        return super::unsupported("concurrency limits of task queues");
-    }
+    concurrency_limit(request)?;
     let is_of_workflows = request.task_queue_type == TaskQueueType::Workflow as i32;
     let updates = [
         (
@@ -55,6 +50,28 @@ pub(crate) fn task_queue_config(
         limits.get(&limits::ID_LENGTH),
     )?;
     weights(request, limits.get(&limits::FAIRNESS_WEIGHTS))
+}
+
+fn concurrency_limit(request: &UpdateTaskQueueConfigRequest) -> Checked {
+    let Some(update) = &request.update_queue_concurrency_limit else {
+        return Ok(());
+    };
+    if let Some(limit) = update.concurrency_limit {
+        if request.task_queue_type != TaskQueueType::Activity as i32 {
+            return refuse(
+                "Only an activity task queue can have a concurrency limit. Set TaskQueueType to \
+                 TASK_QUEUE_TYPE_ACTIVITY.",
+            );
+        }
+        if limit.concurrent_tasks < 0 {
+            return refuse("ConcurrentTasks of a concurrency limit must be non-negative.");
+        }
+    }
+    text(
+        "UpdateQueueConcurrencyLimit.Reason",
+        &update.reason,
+        REASON_MAX,
+    )
 }
 
 fn rate_limit(update: &RateLimitUpdate, field: &str) -> Checked {

@@ -62,8 +62,12 @@ impl Serve for UpdateTaskQueueConfigRequest {
         validate::task_queue_config(&self, limits)?;
         let most = limits.get(&limits::FAIRNESS_WEIGHTS);
         let manager = host.manager_for(&call.headers);
+        let actor = call.actor.as_deref().cloned().unwrap_or_default();
+        let entry = host.audit_begin(actor, &self).await?;
         let changed = manager.configure_task_queue(&self, most).await;
-        let changed = changed.map_err(refusal::of_change)?;
+        let changed = changed.map_err(refusal::of_change);
+        host.audit_end(entry, changed.as_ref().err(), None).await;
+        let changed = changed?;
         let config = changed.task_queue_config(&self.task_queue, self.task_queue_type);
         Ok(UpdateTaskQueueConfigResponse {
             config: config.cloned(),

@@ -1,7 +1,7 @@
-//! Finds the first task whose fairness key is within its rate, without passing the other tasks.
+//! Finds the first task whose fairness key is within its rate and its concurrency limit, without passing the other tasks.
 //!
-//! Each key that has tasks is either *ready* or *delayed*. A ready key is checked against its rate
-//! when it is first, because the other versions of the task queue use the same rates.
+//! Each key that has tasks is *ready*, *delayed* by its rate, or *full*. A ready key is checked when
+//! it is first, because the other versions of the task queue use the same rates and slots.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +10,7 @@ use std::{
 
 use proto_ids::{Timestamp, maps::HashMap};
 
-use super::Place;
+use super::{IsKeyFull, Place};
 use crate::fairness::{KeyRates, Terms};
 
 /// What the rates of the keys allow.
@@ -35,7 +35,16 @@ pub(super) struct KeyIndex {
 #[derive(Debug, Default)]
 struct KeyTasks {
     places: BTreeSet<Place>,
-    delayed_until: Option<Timestamp>,
+    state: KeyState,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum KeyState {
+    #[default]
+    Ready,
+    DelayedUntil(Timestamp),
+    /// Until [`KeyIndex::wake`].
+    Full,
 }
 
 impl KeyIndex {
@@ -71,18 +80,27 @@ impl KeyIndex {
 
     /// Makes a key ready.
     pub(super) fn wake(&mut self, key: Arc<str>) {
-        self.update(key, |tasks| tasks.delayed_until = None);
+        self.update(key, |tasks| tasks.state = KeyState::Ready);
     }
 
-    pub(super) fn next(&mut self, rates: &KeyRates, now: Timestamp) -> Next {
+    pub(super) fn next(
+        &mut self,
+        rates: &KeyRates,
+        is_full: Option<IsKeyFull<'_>>,
+        now: Timestamp,
+    ) -> Next {
         while let Some((_, key)) = self.delayed.first().filter(|(until, _)| *until <= now) {
             self.wake(key.clone());
         }
         while let Some(&place) = self.ready.first() {
             let key = self.key_of[&place].clone();
+            if is_full.is_some_and(|is_full| is_full(&key)) {
+                self.update(key, |tasks| tasks.state = KeyState::Full);
+                continue;
+            }
             match rates.next(&key) {
                 Some(due) if due <= now => return Next::Task(place),
-                Some(due) => self.update(key, |tasks| tasks.delayed_until = Some(due)),
+                Some(due) => self.update(key, |tasks| tasks.state = KeyState::DelayedUntil(due)),
                 // A rate of zero stops all keys.
                 None => return Next::Never,
             }
@@ -95,7 +113,7 @@ impl KeyIndex {
     /// Changes a key, and keeps its entry in `ready` or `delayed` consistent.
     fn update(&mut self, key: Arc<str>, change: impl FnOnce(&mut KeyTasks)) {
         let mut tasks = self.keys.remove(&key).unwrap_or_default();
-        if let Some(until) = tasks.delayed_until {
+        if let KeyState::DelayedUntil(until) = tasks.state {
             self.delayed.remove(&(until, key.clone()));
         } else if let Some(first) = tasks.places.first() {
             self.ready.remove(first);
@@ -104,10 +122,11 @@ impl KeyIndex {
         let Some(first) = tasks.places.first() else {
             return;
         };
-        match tasks.delayed_until {
-            Some(until) => self.delayed.insert((until, key.clone())),
-            None => self.ready.insert(*first),
-        };
+        match tasks.state {
+            KeyState::Ready => _ = self.ready.insert(*first),
+            KeyState::DelayedUntil(until) => _ = self.delayed.insert((until, key.clone())),
+            KeyState::Full => {}
+        }
         self.keys.insert(key, tasks);
     }
 }

@@ -61,8 +61,8 @@ impl Assigned {
         let queue = self.queue.upgrade()?;
         let now = queue.now();
         let mut state = queue.state.lock();
-        // More pollers would only wait for the rate limit too.
-        if state.matcher.holds_back(now) {
+        // More pollers would only wait for the rate limit or for a slot too.
+        if state.matcher.holds_back(now) || (state.slots.is_some() && 0 < state.matcher.pollers()) {
             return None;
         }
         let workers = state.seen.count().max(1) as f64;

@@ -2,8 +2,13 @@
 
 use std::{sync::Weak, time::Duration};
 
+use proto_messages::meridian::history::v1::SlotTicket;
+
 use super::{POLL_GONE, Queue};
-use crate::task::{Fate, Origin, Waiting};
+use crate::{
+    slot_count::Reservation,
+    task::{Fate, Origin, Waiting},
+};
 
 /// A task given to one poll. Dropping it unsettled gives the task back.
 #[derive(Debug)]
@@ -13,12 +18,19 @@ pub(crate) struct Assigned {
     /// How long the poll had waited for it.
     pub(super) waited: Duration,
     pub(super) queue: Weak<Queue>,
+    /// Set if the task queue has a concurrency limit.
+    pub(super) slot: Option<Box<Reservation>>,
 }
 
 impl Assigned {
     /// The task.
     pub(crate) fn task(&self) -> Option<&Waiting> {
         self.task.as_deref()
+    }
+
+    /// Returns the ticket with which history starts the task, if it needs a slot.
+    pub(crate) fn send_ticket(&mut self) -> Option<SlotTicket> {
+        self.slot.as_mut().map(|slot| slot.send())
     }
 
     /// Takes a query or a Nexus task out for good.

@@ -8,7 +8,10 @@
 //! * *unread*: neither of these, and at or above the cursor of its priority.
 //!
 //! A new fairness key's task, or a late one, belongs before the cursor. If the head is full, its last
-//! task becomes unread again, and the cursor moves back.
+//! task becomes unread again, and the cursor moves back. A concurrency limit per key adds a fourth
+//! state, [*deferred*](super::deferred).
+
+mod per_key;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +19,7 @@ use proto_ids::{RangeId, TaskId};
 use proto_messages::meridian::matching::v1::AddTaskRequest;
 use schema_store::task_queue::Position;
 
-use super::State;
+use super::{State, deferred::Deferrals};
 use crate::{
     matcher::Place,
     task::{self, LOWEST_PRIORITY, Origin, Waiting},
@@ -60,6 +63,8 @@ pub(super) struct Backlog {
     pub(super) uncounted_from: Option<Position>,
     /// While a read is in flight, the tasks that were appended since it began. It may miss them.
     pub(super) appended_during_read: Option<Vec<(Position, AddTaskRequest)>>,
+    /// Set while fairness keys have a concurrency limit.
+    deferrals: Option<Box<Deferrals>>,
 }
 
 #[derive(Debug, Default)]
@@ -108,7 +113,7 @@ impl Backlog {
         let mut with_room = self
             .heads
             .values()
-            .filter(|head| head.open.len() + PAGE <= HEAD_TASKS);
+            .filter(|head| head.open.len() + PAGE <= self.head_capacity());
         with_room.find_map(|head| head.cursor)
     }
 
@@ -148,20 +153,28 @@ impl Backlog {
         self.cursor(priority.min(LOWEST_PRIORITY)).is_some()
     }
 
-    /// Whether no task is open or unread.
+    /// Whether no task is open, unread or deferred.
     pub(super) fn is_empty(&self) -> bool {
-        self.heads.is_empty()
+        self.heads.is_empty() && self.deferred_counts().next().is_none()
+    }
+
+    /// Returns the numbers of unread and of deferred tasks, by priority.
+    pub(super) fn absent_counts(&self) -> impl Iterator<Item = (&i32, &i64)> {
+        self.unread.iter().chain(self.deferred_counts())
     }
 
     /// Whether any task is open or counted. The order of the others is checked when they are counted.
     pub(super) fn has_known_tasks(&self) -> bool {
-        0 < self.open_count() || !self.unread.is_empty()
+        0 < self.open_count() || self.absent_counts().next().is_some()
     }
 
     /// Marks a task for deletion.
     pub(super) fn finish(&mut self, position: Position) {
         if let Some(head) = self.heads.get_mut(&position.priority) {
             head.open.remove(&position);
+        }
+        if let Some(deferrals) = &mut self.deferrals {
+            deferrals.note_closed(position);
         }
         self.finished.insert(position);
         self.drop_empty_heads();
@@ -246,7 +259,7 @@ impl State {
         if self.backlog.is_unread(position) {
             self.backlog.add_unread(position, &task, 1);
         } else {
-            self.open(position, task);
+            self.open_or_defer(position, task);
             self.shorten_head(position.priority);
         }
     }
@@ -268,7 +281,7 @@ impl State {
             if priorities.contains(&position.priority) && self.backlog.is_unread(position) {
                 self.note_stored(position, &task);
                 self.backlog.add_unread(position, &task, -1);
-                self.open(position, task);
+                self.open_or_defer(position, task);
             }
         }
         for priority in priorities {
@@ -306,6 +319,9 @@ impl State {
         } else if self.backlog.is_unread(position) {
             self.backlog.add_unread(position, task, -1);
         }
+        if let Some(deferrals) = &mut self.backlog.deferrals {
+            deferrals.forget(per_key::key_of(task), position);
+        }
         self.backlog.finish(position);
     }
 
@@ -329,6 +345,9 @@ impl State {
 
     /// Makes the last tasks of an overfull head unread, except those that polls have.
     fn shorten_head(&mut self, priority: i32) {
+        if self.backlog.deferrals.is_some() {
+            return self.defer_last(priority);
+        }
         while let Some(head) = self.backlog.heads.get_mut(&priority)
             && HEAD_TASKS < head.open.len()
         {

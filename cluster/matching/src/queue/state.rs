@@ -58,7 +58,7 @@ impl State {
 
     /// Tasks that are durable and not in memory.
     pub(super) fn unread(&self) -> i64 {
-        self.backlog.unread.values().sum()
+        self.backlog.absent_counts().map(|(_, count)| count).sum()
     }
 
     pub(super) fn backlog_count(&self) -> i64 {

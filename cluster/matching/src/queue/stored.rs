@@ -75,17 +75,28 @@ impl Queue {
     /// Whether a head needs a refill, or tasks are uncounted.
     pub(crate) fn wants_read(&self) -> bool {
         let state = self.state.lock();
+        let backlog = &state.backlog;
         !state.closed
-            && (state.backlog.next_read().is_some() || state.backlog.uncounted_from.is_some())
+            && (backlog.next_read().is_some()
+                || backlog.next_deferred_read().is_some()
+                || backlog.uncounted_from.is_some())
     }
 
-    /// Reads until no head has both room and unread tasks.
+    /// Reads until no head has both room and unread tasks, and no key needs a deferred task.
     pub(crate) async fn refill(
         self: &Arc<Self>,
         store: &dyn TaskQueueStore,
     ) -> Result<(), StoreError> {
         loop {
             let _access = self.store_access.lock().await;
+            let deferred = self.state.lock().backlog.next_deferred_read();
+            if let Some(read) = deferred {
+                let page = self.read_rows(store, read.from, read.rows).await?;
+                let mut state = self.state.lock();
+                state.admit_deferred(read, page);
+                self.pump(&mut state, self.now());
+                continue;
+            }
             let from = {
                 let mut state = self.state.lock();
                 let Some(from) = state.backlog.next_read() else {
@@ -131,8 +142,10 @@ impl Queue {
             page.tasks.clear();
             page.next = None;
         }
-        page.tasks
-            .retain(|at, _| state.backlog.is_open(*at) || state.backlog.is_unread(*at));
+        let backlog = &state.backlog;
+        page.tasks.retain(|at, task| {
+            backlog.is_open(*at) || backlog.is_unread(*at) || backlog.is_deferred(*at, task)
+        });
         Ok(page)
     }
 
@@ -176,8 +189,17 @@ impl Queue {
         store: &dyn TaskQueueStore,
         from: Position,
     ) -> Result<Page, StoreError> {
-        let rows = store.task_queue_read(&self.key, from, PAGE).await?;
-        let next = rows.get(PAGE - 1).map(|last| last.position.next());
+        self.read_rows(store, from, PAGE).await
+    }
+
+    async fn read_rows(
+        &self,
+        store: &dyn TaskQueueStore,
+        from: Position,
+        count: usize,
+    ) -> Result<Page, StoreError> {
+        let rows = store.task_queue_read(&self.key, from, count).await?;
+        let next = rows.get(count - 1).map(|last| last.position.next());
         let mut tasks = BTreeMap::new();
         for row in rows {
             match AddTaskRequest::from_wire(row.data) {

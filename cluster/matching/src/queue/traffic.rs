@@ -82,6 +82,12 @@ impl Queue {
         self.state.lock().backlog_count()
     }
 
+    /// Like [`Self::backlog_count`], without the tasks that polls are starting.
+    pub(crate) fn waiting_count(&self) -> u64 {
+        let state = self.state.lock();
+        state.matcher.tasks() as u64 + state.unread().unsigned_abs()
+    }
+
     /// The backlog that workers are told. SDKs use it to move polls to their sticky queue.
     pub(crate) fn backlog_hint(&self) -> i64 {
         match self.part {
@@ -133,6 +139,7 @@ impl Queue {
         let mut state = self.state.lock();
         is_unlimited
             && !state.matcher.limits_keys()
+            && state.slots.is_none()
             && state.matcher.pollers() > 0
             && state.backlog_count() == 0
             && state.traffic.added_per_second(now) >= per_second
@@ -144,13 +151,15 @@ impl Queue {
         self.report(&mut self.state.lock(), now);
     }
 
-    /// Tasks that nobody polls for wait for a worker, not for this process.
+    /// Tasks that nobody polls for wait for a worker, not for this process. The backlog of a task
+    /// queue with a concurrency limit is intended.
     pub(super) fn report(&self, state: &mut State, now: Timestamp) {
         let Some(behind) = &self.behind else { return };
         let is_polled = state.matcher.pollers() > 0 || now.since(state.last_poll) < POLLER_RECENT;
-        let waiting = match is_polled {
-            true => state.matcher.tasks(),
-            false => 0,
+        let waiting = if is_polled && state.slots.is_none() {
+            state.matcher.tasks()
+        } else {
+            0
         };
         behind.report(waiting, state.traffic.per_second(now));
     }
@@ -164,7 +173,7 @@ impl State {
             let of_priority = waits.entry(task.priority()).or_default();
             of_priority.add(created(task));
         }
-        for (&priority, count) in &self.backlog.unread {
+        for (&priority, count) in self.backlog.absent_counts() {
             waits.entry(priority).or_default().count += count;
         }
         let mut rates: BTreeMap<i32, (f32, f32)> = BTreeMap::new();

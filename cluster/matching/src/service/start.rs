@@ -74,10 +74,11 @@ impl Poll<'_> {
     /// The same for an activity.
     pub(super) async fn start_activity_task(
         &self,
-        assigned: Assigned,
+        mut assigned: Assigned,
         public: &api::PollActivityTaskQueueRequest,
     ) -> Option<api::PollActivityTaskQueueResponse> {
         self.engine.read_backlog(self.queue);
+        let slot = assigned.send_ticket();
         let task = assigned.task()?;
         let advice = assigned.advice(&self.engine.settings);
         let start = RecordActivityTaskStartedRequest {
@@ -91,13 +92,23 @@ impl Poll<'_> {
             range_id: task.request.range_id,
             directive: task.request.directive.as_deref().cloned(),
             poll_request: Some(public.clone()),
+            slot,
         };
         let started = self
             .engine
             .history
             .record_activity_task_started(start)
             .await;
-        let mut response = self.settle(assigned, started).await?;
+        if started.is_err() && slot.is_none() {
+            // History may have learned of a new limit first.
+            self.engine.limit_concurrency(self.queue);
+        }
+        let response = self.settle(assigned, started).await;
+        if slot.is_some() {
+            // The task's key may now need its next tasks in memory.
+            self.engine.read_backlog(self.queue);
+        }
+        let mut response = response?;
         response.poller_scaling_decision = advice;
         Some(response)
     }

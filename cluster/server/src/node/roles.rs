@@ -29,6 +29,7 @@ use proto_services::{
             replication_apply_service_server::ReplicationApplyServiceServer,
             write_sample_service_server::WriteSampleServiceServer,
         },
+        taskqueue::v1::task_queue_service_server::TaskQueueServiceServer,
     },
     temporal::{
         api::{
@@ -455,6 +456,10 @@ fn frontend(
     }));
     mount.add_service(tuned!(
         AuditServiceServer::from_arc(frontend.audit_service()),
+        PUBLIC_MESSAGE_BYTES_MAX
+    ));
+    mount.add_service(tuned!(
+        TaskQueueServiceServer::from_arc(frontend.task_queue_service()),
         PUBLIC_MESSAGE_BYTES_MAX
     ));
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);

@@ -23,9 +23,10 @@ use crate::{
 /// Calls at once.
 const CALLERS: usize = 32;
 /// The services on the frontend's port that the table of RPCs does not have.
-const OWN: [&str; 4] = [
+const OWN: [&str; 5] = [
     "meridian.replication.v1.ReplicationExtensionService",
     "meridian.audit.v1.AuditService",
+    "meridian.taskqueue.v1.TaskQueueService",
     "meridian.failover.v1.FailoverService",
     "meridian.backup.v1.BackupService",
 ];

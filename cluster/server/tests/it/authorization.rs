@@ -143,7 +143,7 @@ pub async fn call(to: &Channel, path: &str, token: Option<&str>, message: &[u8])
 }
 
 /// The RPCs of Meridian's own services that a system reader may call.
-pub const FOR_READERS: [&str; 15] = [
+pub const FOR_READERS: [&str; 16] = [
     "CheckCompleteness",
     "GetAutomaticFailover",
     "GetClusterFacts",
@@ -155,6 +155,7 @@ pub const FOR_READERS: [&str; 15] = [
     "GetStatus",
     "GetReplicationStatus",
     "GetVerification",
+    "ListConcurrencyLimits",
     "ListOperations",
     "ListPlans",
     "ListUnreplicated",
@@ -173,6 +174,7 @@ pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
         "meridian.audit.v1.AuditService",
         "meridian.failover.v1.FailoverService",
         "meridian.backup.v1.BackupService",
+        "meridian.taskqueue.v1.TaskQueueService",
     ];
     let own = own
         .into_iter()

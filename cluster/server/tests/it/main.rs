@@ -13,6 +13,7 @@ mod calls;
 mod cluster;
 mod completion_pages;
 mod compression;
+mod concurrency;
 mod console;
 mod cost;
 mod deletion;

@@ -9,7 +9,7 @@ mod ledger;
 mod losing_side;
 mod namespace_queue;
 mod nexus;
-mod pair;
+pub mod pair;
 mod rebuilt;
 mod rejoin;
 mod retries;

@@ -1,5 +1,7 @@
 //! One batch: ids for its tasks, rows for its outbox, and what follows once it is stored.
 
+use std::collections::BTreeMap;
+
 use cluster_core::Task;
 use cluster_shard_state::{MergedRun, Placement, QueuedTask};
 use proto_ids::{TaskId, Timestamp};
@@ -11,7 +13,7 @@ use schema_store::{
 use super::{
     advance::Advance,
     change::CommittedChange,
-    port::{CommittedRun, Followers, Owner},
+    port::{CommittedRun, Followers, Owner, SlotCommit},
     ticket::Committed,
     write::{Progress, QueueWrite, Write},
 };
@@ -23,6 +25,7 @@ pub(super) struct Prepared<S> {
     pub(super) shards: Vec<S>,
     /// The consequences for each run: given out only with the proof that the batch is stored.
     effects: Vec<(S, CommittedRun)>,
+    slot_commits: Vec<(S, SlotCommit)>,
     pub(super) count: usize,
 }
 
@@ -45,10 +48,16 @@ impl<S: Owner + Followers> Prepared<S> {
             },
             shards: Vec::new(),
             effects: Vec::with_capacity(parts.len()),
+            slot_commits: Vec::new(),
             count: parts.len(),
         };
-        for part in parts {
+        let mut slot_writes = BTreeMap::<_, Vec<_>>::new();
+        for mut part in parts {
             let shard = &writes[part.write].shard;
+            if let Some(attempts) = part.slot_attempts.take() {
+                let of_shard = slot_writes.entry(shard.id()).or_default();
+                of_shard.push((part.update.key.clone(), attempts));
+            }
             // A change without an outbox row of tasks needs an id for its position.
             let is_far = |(task, _): &(Task, _)| task.fire_at.is_some_and(|at| at > near);
             let needs_id = part.change.is_some() && part.tasks.iter().all(is_far);
@@ -65,7 +74,17 @@ impl<S: Owner + Followers> Prepared<S> {
             match &p.write {
                 QueueWrite::Positions(advance) => prepared.positions(&p.shard, advance),
                 QueueWrite::Pages(pages, _) => prepared.batch.spill.pages.extend_from_slice(pages),
+                QueueWrite::SlotLogs => {}
             }
+        }
+        for shard in &prepared.shards {
+            let writes = slot_writes.remove(&shard.id()).unwrap_or_default();
+            let Ok(commits) = shard.plan_slots(writes, &mut prepared.batch.spill) else {
+                prepared.abort();
+                return Err(shard.clone());
+            };
+            let commits = commits.into_iter().map(|commit| (shard.clone(), commit));
+            prepared.slot_commits.extend(commits);
         }
         Ok(prepared)
     }
@@ -177,6 +196,9 @@ impl<S: Owner + Followers> Prepared<S> {
 
     /// The batch is stored: what follows from it may go its ways.
     pub(super) fn follow(self, proof: &Committed) {
+        for (shard, commit) in self.slot_commits {
+            shard.slots_committed(proof, commit);
+        }
         for (shard, effect) in self.effects {
             shard.committed(proof, effect);
         }

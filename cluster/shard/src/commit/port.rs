@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use cluster_shard_state::{
-    Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite, SpillKey, Stage,
-    StoredChange, WorkflowKey,
+    Exhausted, LogChange, Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite,
+    SpillKey, Stage, StartedAttempt, StoredChange, WorkflowKey,
 };
 use parking_lot::Mutex;
-use proto_ids::{RangeId, RunId, RunKey, ShardId, TaskId, Timestamp};
-use schema_store::execution::HistoryNode;
+use proto_ids::{NamespaceId, RangeId, RunId, RunKey, ShardId, TaskId, Timestamp};
+use schema_store::{execution::HistoryNode, spill::SpillWrites};
 
 use super::{change::CommittedChange, ticket::Committed};
 
@@ -68,6 +68,16 @@ pub(crate) trait Followers {
     /// Takes back [`Self::register`]: the commit did not happen.
     fn abort(&self, tasks: &[(QueuedTask, Placement)], rescheduled: &[Rescheduled]);
 
+    /// Adds the changes of the slot logs to a batch that leaves these runs with these attempts.
+    fn plan_slots(
+        &self,
+        writes: Vec<(RunKey, Vec<StartedAttempt>)>,
+        spill: &mut SpillWrites,
+    ) -> Result<Vec<SlotCommit>, Exhausted>;
+
+    /// Takes what [`Self::plan_slots`] has returned, before the callers that wait for the batch.
+    fn slots_committed(&self, proof: &Committed, commit: SlotCommit);
+
     /// Takes what follows from the commit of one run.
     fn committed(&self, proof: &Committed, run: CommittedRun);
 
@@ -93,6 +103,14 @@ pub(crate) trait Followers {
 
     /// The positions were not stored after all, nor was anything trimmed.
     fn positions_not_written(&self, trim_spill: Vec<(SpillKey, i64)>);
+}
+
+/// The consequences of a commit for one namespace's slot index.
+pub(crate) struct SlotCommit {
+    pub(crate) namespace_id: NamespaceId,
+    pub(crate) writes: Vec<(RunKey, Vec<StartedAttempt>)>,
+    /// With its position in the log.
+    pub(crate) change: Option<(i64, LogChange)>,
 }
 
 /// The consequences of the commit of one run.

@@ -39,6 +39,8 @@ pub(crate) enum QueueWrite {
     Positions(Advance),
     /// Pages of spill queues. The sender is dropped if they are not stored.
     Pages(Vec<(SpillPosition, Bytes)>, oneshot::Sender<()>),
+    /// Only the changes of the slot logs, which every batch of the shard has.
+    SlotLogs,
 }
 
 /// A unit of work of a lane.
@@ -53,7 +55,7 @@ impl<S> Progress<S> {
     /// The size of its pages.
     pub(super) fn bytes(&self) -> usize {
         match &self.write {
-            QueueWrite::Positions(_) => 0,
+            QueueWrite::Positions(_) | QueueWrite::SlotLogs => 0,
             QueueWrite::Pages(pages, _) => pages.iter().map(|(_, data)| data.len()).sum(),
         }
     }
@@ -68,6 +70,7 @@ impl<S> Progress<S> {
             QueueWrite::Pages(_, stored) => {
                 let _ = stored.send(());
             }
+            QueueWrite::SlotLogs => {}
         }
     }
 }

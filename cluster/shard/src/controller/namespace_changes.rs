@@ -1,5 +1,5 @@
-//! Reacts to a namespace's failover, handover or change of durability or reconnect timeout on all
-//! owned shards.
+//! Reacts to a namespace's failover, handover or change of durability, reconnect timeout or
+//! concurrency limits on all owned shards.
 
 use namespaces::ReconnectTimeout;
 use proto_ids::{FailoverVersion, NamespaceId, maps::HashMap};
@@ -69,6 +69,13 @@ impl Shards {
         }
     }
 
+    fn follow_concurrency_limits(&self) {
+        let with_limits = self.0.host.with_concurrency_limits();
+        for shard in self.owned() {
+            shard.follow_all_concurrency_limits(&with_limits);
+        }
+    }
+
     /// Wakes waiting tasks of namespaces that may have become active or standby here, or asynchronous.
     pub(super) async fn follow_namespaces(self) {
         let registry = self.0.host.deps.registry.clone();
@@ -103,6 +110,7 @@ impl Shards {
             }
             self.time_out_predecessors(&known, &now);
             self.follow_reconnect_timeouts(&mut known_timeouts);
+            self.follow_concurrency_limits();
             (known, known_standbys, known_stages) = (now, standbys, stages);
             changed.changed().await;
         }

@@ -37,6 +37,8 @@ impl Shard {
         for namespace in self.0.host.deps.registry.all() {
             self.start_worker_check_backfill(&namespace);
         }
+        // The watch of the namespaces did not see this shard while it was being acquired.
+        self.follow_all_concurrency_limits(&self.0.host.with_concurrency_limits());
     }
 
     async fn recover_now(&self, stored: &AckLevels, first: TaskId) {

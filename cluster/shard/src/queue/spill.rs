@@ -37,6 +37,10 @@ impl Shard {
         let store = &self.0.host.deps.store.execution;
         let mut extents = Vec::new();
         for extent in store.spill_list(self.id()).await? {
+            if let Some(namespace_id) = record::slot_log_namespace(&extent.queue) {
+                self.drop_unused_slot_log(&namespace_id);
+                continue;
+            }
             match SpillKey::parse(&extent.queue) {
                 Some(key) => extents.push((key, extent.first, extent.last)),
                 None => tracing::error!(shard = %self.id(), queue = extent.queue,

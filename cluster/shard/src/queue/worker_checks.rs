@@ -8,21 +8,11 @@ use std::time::Duration;
 
 use cluster_core::{MutableState, TaskKind};
 use cluster_runtime::retry;
-use futures::future::try_join_all;
 use namespaces::{Namespace, ReconnectTimeout};
 use proto_ids::{FormatLevel, NamespaceId, RunKey};
 
-use crate::{
-    error::{ReadError, ShardError, TxnError},
-    shard::{Shard, key_of},
-    txn::{Mode, Txn},
-};
-
-/// Runs that are read concurrently.
-const PAGE: usize = 64;
-
-/// The cost of reading one run, as a share of the cost of replicating one.
-const READ_COST: f64 = 0.25;
+use super::namespace_scan::Scan;
+use crate::{error::ShardError, shard::Shard};
 
 const BACKOFF: retry::Policy =
     retry::Policy::exponential(Duration::from_millis(100), Duration::from_secs(10));
@@ -74,52 +64,23 @@ impl Shard {
         if queues.queue_ack_get(&marks, &name).await?.is_some() {
             return Ok(());
         }
-        let mut after = None;
-        loop {
-            let limit = self.background_turn(READ_COST, PAGE).await;
-            // A new revision has its own scan.
-            if deps.registry.by_id(id).and_then(|n| n.reconnect_timeout()) != Some(timeout) {
-                return Ok(());
-            }
-            let execution = &deps.store.execution;
-            let runs = execution.run_list_in_namespace(self.id(), id, after, limit);
-            let runs = runs.await?;
-            try_join_all(runs.iter().map(|run| self.add_worker_checks(run))).await?;
-            if runs.len() < limit {
-                return Ok(queues.queue_ack_set(&marks, &name, 1).await?);
-            }
-            after = runs.last().cloned();
+        // A new revision has its own scan.
+        let is_wanted =
+            || deps.registry.by_id(id).and_then(|n| n.reconnect_timeout()) == Some(timeout);
+        let scan = self.scan_namespace(id, is_wanted, |run| self.add_worker_checks(run));
+        if scan.await? == Scan::Complete {
+            queues.queue_ack_set(&marks, &name, 1).await?;
         }
+        Ok(())
     }
 
-    async fn add_worker_checks(&self, run: &RunKey) -> Result<(), ShardError> {
+    async fn add_worker_checks(&self, run: RunKey) -> Result<(), ShardError> {
         let has_activities = |ms: &MutableState| ms.is_running() && !ms.activities.is_empty();
-        match self.glance(run, has_activities).await {
-            Ok(true) => {}
-            // The repair of an unreadable run generates its tasks.
-            Ok(false) | Err(ReadError::NotFound | ReadError::Shard(ShardError::Corrupt(_))) => {
-                return Ok(());
-            }
-            Err(ReadError::Shard(error)) => return Err(error),
-        }
-        let added = async {
-            let key = key_of(&run.namespace_id, &run.workflow_id);
-            let mut txn = Txn::begin(self, key, Mode::Replicating).await?;
-            let context = txn.decision_context();
-            let found = txn.peek(&run.run_id).await.map_err(TxnError::Decided)?;
-            let pending = found.map(|ms| ms.pending_tasks(context.borrowed().limits));
-            let mut tasks = pending.unwrap_or_default();
+        let added = self.rewrite_run(&run, has_activities, |ms, limits| {
+            let mut tasks = ms.pending_tasks(limits);
             tasks.retain(|task| matches!(task.kind, TaskKind::WorkerCheck { .. }));
-            if !tasks.is_empty() {
-                txn.add_tasks(&run.run_id, tasks)
-                    .map_err(TxnError::Decided)?;
-            }
-            txn.end(Ok(())).await
-        };
-        match added.await {
-            Ok(()) | Err(TxnError::Decided(ShardError::Corrupt(_))) => Ok(()),
-            Err(TxnError::Decided(error) | TxnError::Shard(error)) => Err(error),
-            Err(other) => Err(ShardError::Unavailable(other.to_string())),
-        }
+            (!tasks.is_empty()).then_some(tasks)
+        });
+        added.await
     }
 }

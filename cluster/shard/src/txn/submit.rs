@@ -224,6 +224,8 @@ impl Txn {
             }
             let mut write = RunWrite::keep(key, Expected::Version(slot.row), at);
             write.row = RowWrite::Delete;
+            let held = self.locked.shard.slot_attempts(&slot.mutable_state);
+            write.slot_attempts = held.map(|_| Vec::new());
             write.tasks = staged.tasks;
             write.progress = Some(RunProgress {
                 deleted: true,
@@ -296,6 +298,7 @@ impl Txn {
             tasks: staged.tasks,
             rescheduled: staged.rescheduled,
             progress: Some(RunProgress::of(&slot.mutable_state)),
+            slot_attempts: self.locked.shard.slot_attempts(&slot.mutable_state),
             ..RunWrite::keep(key, Expected::Any, at)
         })
     }

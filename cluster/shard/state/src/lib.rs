@@ -21,6 +21,7 @@ mod regenerations;
 mod replication;
 mod row_batch;
 mod scheduler;
+mod slot_index;
 mod slots;
 mod spill;
 mod task;
@@ -47,6 +48,7 @@ pub use replication::{
 };
 pub use row_batch::{FailedBatch, RowBatch};
 pub use scheduler::{Scheduler, Share, TaskClass, fair_part};
+pub use slot_index::{LogAppend, LogChange, SlotEvent, SlotIndex, StartedAttempt};
 pub use slots::slots_after;
 pub use spill::{
     PAGE_TASKS, Spill, SpillKey, SpillKind, SpillPage, SpilledTask, Unread, may_spill,

@@ -7,6 +7,7 @@ use schema_store::execution::{Expected, HistoryNode, ItemWrite, RowWrite, RunUpd
 
 use crate::{
     change_log::RunChange,
+    slot_index::StartedAttempt,
     task::Rescheduled,
     write::{RunWrite, WorkflowKey},
 };
@@ -25,6 +26,8 @@ pub struct MergedRun {
     pub change: Option<RunChange>,
     /// Whether the last of the writes with the run's state leaves it closed or deleted.
     pub is_closed: bool,
+    /// From the last of the writes that has them.
+    pub slot_attempts: Option<Vec<StartedAttempt>>,
 }
 
 /// Merges as many writes as one batch can express, from the front; each is one transaction's, on one workflow id.
@@ -95,6 +98,7 @@ impl Batch {
                     rescheduled: run.rescheduled,
                     change,
                     is_closed: false,
+                    slot_attempts: None,
                 });
                 (at, run.current)
             }
@@ -127,6 +131,9 @@ impl Batch {
         };
         if let Some(progress) = run.progress {
             self.merged[at].is_closed = progress.closed;
+        }
+        if run.slot_attempts.is_some() {
+            self.merged[at].slot_attempts = run.slot_attempts;
         }
         let Some(current) = current else { return };
         match self.pointers.get(&(shard, workflow.clone())) {

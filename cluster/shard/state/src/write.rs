@@ -8,6 +8,7 @@ use schema_store::execution::{
 
 use crate::{
     change_log::{ChangeSource, RunChange, RunCount},
+    slot_index::StartedAttempt,
     task::Rescheduled,
 };
 
@@ -51,6 +52,9 @@ pub struct RunWrite {
     pub applied_from: Option<ClusterName>,
     /// Another cluster has deleted the run, which this cluster never had.
     pub is_deletion_of_missing: bool,
+    /// The attempts that hold slots afterwards. `None` if the namespace has no concurrency limit, or
+    /// the write leaves the run as it is.
+    pub slot_attempts: Option<Vec<StartedAttempt>>,
 }
 
 /// The durable progress of a run, as far as long polls need it. The default value means that nothing was
@@ -144,6 +148,7 @@ impl RunWrite {
             progress: None,
             applied_from: None,
             is_deletion_of_missing: false,
+            slot_attempts: None,
         }
     }
 

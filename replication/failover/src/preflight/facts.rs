@@ -133,6 +133,7 @@ pub(crate) async fn collect(
             };
             if *is_target {
                 checks.extend(standby.check());
+                checks.extend(super::concurrency::check(namespace));
                 checks.extend(event_fields::check(dropped.as_ref(), namespace, deps.now()));
             }
             let stored = stored.filter(|_| *is_target && has_no_gap);

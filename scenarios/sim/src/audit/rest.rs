@@ -69,7 +69,8 @@ impl Stored<'_> {
                 .timer_read(*shard, first, now.minus(OVERDUE), 1)
                 .await?;
             for extent in execution.spill_list(*shard).await? {
-                if !extent.queue.starts_with("delayed-") {
+                let is_slot_log = cluster_shard::slot_log_namespace(&extent.queue).is_some();
+                if !extent.queue.starts_with("delayed-") && !is_slot_log {
                     faults.push(format!("shard {shard} is stuck at {extent:?}"));
                 }
             }

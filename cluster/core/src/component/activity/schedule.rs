@@ -161,7 +161,10 @@ pub(super) fn write(
     let eager = a.request_eager_execution && may_be_eager && fits_response(&a, cx.done.eager.len());
     let run_timeout = cx.decision.ms.start.run_timeout;
     let id = cx.write(scheduled(a, run_timeout, cx.completed, limits))?;
-    if eager && let Some(activity) = cx.decision.ms.activities.0.get_mut(&id) {
+    if eager
+        && let Some(activity) = cx.decision.ms.activities.0.get_mut(&id)
+        && !limits.limited_task_queues.contains(&activity.task_queue)
+    {
         activity.eager = true;
         cx.done.eager.push(id);
     }

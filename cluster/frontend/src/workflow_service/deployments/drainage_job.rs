@@ -153,6 +153,7 @@ async fn refresh_all(
     for name in names {
         let call = Call {
             records_caller: false,
+            actor: None,
             namespace: namespace.clone(),
             deadline: Some(Instant::now() + REFRESH_TIMEOUT),
             poller_id: String::new(),

@@ -8,12 +8,12 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    MutableState, Refusal, TaskKind,
+    DecisionContext, MutableState, Refusal, TaskKind,
     component::{activity::StartActivity, versioning::Dispatched},
 };
 use cluster_deployments::version;
 use cluster_rpc::status;
-use cluster_shard::{Shard, StillActive};
+use cluster_shard::{LimitedQueue, Shard, SlotClaim, SlotTicket, StillActive};
 
 use super::view::ActivityView;
 use crate::{api, deliveries::Delivery, engine::Engine, error};
@@ -27,7 +27,10 @@ pub async fn started(
     let namespace = engine.namespace(&key.namespace_id).await?;
     let mut shard = engine.shard_since(&key, request.range_id).await?;
     let scheduled = EventId::new(request.scheduled_event_id);
-    let durable = request.durable;
+    // The run is the only record of a slot, so it must be stored and confirmed before the delivery.
+    let takes_slot = request.slot.is_some();
+    let durable = request.durable || takes_slot;
+    let claim = claim_slot(&shard, &key, &request);
     let poll = request.poll_request.unwrap_or_default();
     let polled = poll.task_queue;
     let start = StartActivity {
@@ -37,7 +40,7 @@ pub async fn started(
         request_id: request.request_id,
         identity: poll.identity,
     };
-    if namespace.confirming_standby().is_some() {
+    if namespace.confirming_standby().is_some() && !takes_slot {
         shard = Box::pin(confirm_before_start(shard, &key, &start)).await?;
     }
     let core_request = Dispatched {
@@ -64,6 +67,7 @@ pub async fn started(
         {
             return Err(Refusal::NotReady("the start may be withdrawn".into()));
         }
+        check_slot(ms, ctx, &core_request.start, claim.as_ref())?;
         let mut transition = ms.handle(core_request, ctx)?;
         api::promote(&mut transition, durable);
         let activity = ms.activities.get(&scheduled);
@@ -71,17 +75,61 @@ pub async fn started(
             return Ok((transition, None));
         };
         if !was_started {
-            delivery = engine.deliveries.of_activity(&shard, &ms.key, activity);
+            delivery = engine
+                .deliveries
+                .of_activity(&shard, &ms.key, activity, claim.as_ref());
         }
         let view = ActivityView::new(ms, activity, namespace.name.as_str());
         Ok((transition, Some(view)))
     });
-    let view = updated.await?.value.ok_or_else(|| {
+    let view = updated.await?.value;
+    if let Some(claim) = claim {
+        claim.settle();
+    }
+    let view = view.ok_or_else(|| {
         status::not_found("the activity is paused, or waits for a version transition")
     })?;
     let task = view.into_task(&shard).await?;
     delivery.complete();
     Ok(task)
+}
+
+fn claim_slot(
+    shard: &Shard,
+    key: &RunKey,
+    request: &RecordActivityTaskStartedRequest,
+) -> Option<SlotClaim> {
+    let ticket = request.slot?;
+    let polled = request.poll_request.as_ref()?.task_queue.as_ref()?;
+    let queue = LimitedQueue {
+        namespace_id: key.namespace_id.clone(),
+        name: polled.name.clone(),
+    };
+    let ticket = SlotTicket {
+        session_id: ticket.session_id,
+        number: ticket.number,
+        lowest_open: ticket.lowest_open,
+    };
+    shard.claim_slot(queue, ticket)
+}
+
+/// Refuses a new attempt in a limited task queue, unless matching has reserved a slot for it.
+fn check_slot(
+    ms: &MutableState,
+    ctx: &DecisionContext<'_>,
+    start: &StartActivity,
+    claim: Option<&SlotClaim>,
+) -> Result<(), Refusal> {
+    let limited = &ctx.limits.limited_task_queues;
+    let needs_slot = (ms.activities.get(&start.scheduled_event_id))
+        .is_some_and(|activity| !activity.is_started() && limited.contains(&activity.task_queue));
+    if needs_slot && !claim.is_some_and(|claim| claim.is_valid_under(ctx.version)) {
+        // Not an error that the caller's client retries: the same ticket can never become valid.
+        return Err(Refusal::Precondition(
+            "no slot is reserved for the task".into(),
+        ));
+    }
+    Ok(())
 }
 
 /// Starts an eager activity with unlimited attempts, whose scheduling the standby has just confirmed.
@@ -102,13 +150,17 @@ pub async fn start_confirmed_eager(
             request_id: ctx.seed.uuid(0),
             identity: identity.to_owned(),
         };
+        check_slot(ms, ctx, &start, None)?;
         let transition = ms.handle(start, ctx)?;
         let activity = ms.activities.get(&scheduled_event_id);
         let started = activity
             .filter(|activity| activity.is_started())
             .map(|activity| {
                 let view = ActivityView::new(ms, activity, &ctx.limits.namespace);
-                (view, engine.deliveries.of_activity(&shard, key, activity))
+                (
+                    view,
+                    engine.deliveries.of_activity(&shard, key, activity, None),
+                )
             });
         Ok((transition, started))
     });

@@ -270,8 +270,11 @@ impl Done {
                 if activity.is_started() {
                     done.activities
                         .push(ActivityView::new(ms, activity, namespace));
-                    done.deliveries
-                        .push(engine.deliveries.of_activity(shard, &ms.key, activity));
+                    done.deliveries.push(
+                        engine
+                            .deliveries
+                            .of_activity(shard, &ms.key, activity, None),
+                    );
                 } else {
                     done.unstarted_activities.push(activity.scheduled_event_id);
                 }

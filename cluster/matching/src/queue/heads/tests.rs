@@ -28,6 +28,8 @@ enum Step {
     Count,
     Delete,
     Reload,
+    LimitKeys(u32),
+    ReadDeferred,
 }
 
 struct Model {
@@ -102,7 +104,8 @@ impl Model {
                     self.pending.insert(position);
                 }
             }
-            Step::BeginRead | Step::Count | Step::Delete if self.reading.is_some() => {}
+            Step::BeginRead | Step::Count | Step::Delete | Step::ReadDeferred
+                if self.reading.is_some() => {}
             Step::BeginRead => {
                 let backlog = &mut queue.state.lock().backlog;
                 self.reading = backlog.next_read().map(|from| self.page(from));
@@ -140,6 +143,19 @@ impl Model {
                 }
             }
             Step::Reload => *self = Self::load(queue.range().next(), self.rows.clone()),
+            Step::LimitKeys(limit) => queue.state.lock().keep_per_key(limit.try_into().ok()),
+            Step::ReadDeferred => {
+                let mut state = queue.state.lock();
+                while let Some(read) = state.backlog.next_deferred_read() {
+                    let rows = self.rows.range(read.from..).take(read.rows);
+                    let page = Page {
+                        from: read.from,
+                        next: None,
+                        tasks: rows.map(|(at, task)| (*at, task.clone())).collect(),
+                    };
+                    state.admit_deferred(read, page);
+                }
+            }
         }
         if self.queue.is_counted() {
             assert_eq!(self.queue.backlog_count(), self.pending.len() as i64);
@@ -161,6 +177,8 @@ fn step() -> impl Strategy<Value = Step> {
         3 => Just(Step::Count),
         2 => Just(Step::Delete),
         1 => Just(Step::Reload),
+        1 => prop::sample::select(vec![0, 0, 20, 400]).prop_map(Step::LimitKeys),
+        2 => Just(Step::ReadDeferred),
     ]
 }
 
@@ -175,7 +193,7 @@ proptest! {
             model.apply(step);
         }
         while model.queue.has_stored_tasks() {
-            for step in [Step::BeginRead, Step::EndRead, Step::Poll(PAGE), Step::Start] {
+            for step in [Step::BeginRead, Step::EndRead, Step::ReadDeferred, Step::Poll(PAGE), Step::Start] {
                 model.apply(step);
             }
         }

@@ -12,6 +12,7 @@ mod queues;
 mod regenerations;
 mod replication;
 mod row_batch;
+mod slot_index;
 mod spill;
 mod timer_heap;
 mod wait_list;
