@@ -5,6 +5,7 @@
 mod acknowledged;
 mod backups;
 mod checker;
+mod concurrency;
 mod effects;
 mod equal;
 mod failed_calls;
@@ -41,6 +42,7 @@ use serde::Serialize;
 pub(crate) use acknowledged::{Holdings, RULE as ACKNOWLEDGED_RULE, lost, runs_of_lost};
 pub(crate) use backups::{Restore, RestoreTime, restores_match};
 pub use checker::Checker;
+pub(crate) use concurrency::{LIMIT_PER_KEY, LIMIT_TOTAL};
 pub(crate) use effects::{EFFECTS_PREFIX, IMPATIENT};
 pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
 pub(crate) use failed_calls::few_failed_calls;
@@ -205,6 +207,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
         open::nothing_stuck(case),
         shape::judge(case),
     ];
+    judgements.extend(concurrency::judge(case));
     judgements.extend(effects::judge(case));
     judgements.extend(heartbeats::judge(case));
     judgements.extend(operations::judge(case));

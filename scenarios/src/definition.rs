@@ -213,6 +213,9 @@ pub struct Workload {
     /// Whether an application calls through a gateway without retries, and counts the effects of its
     /// calls. It suits drills that lose no write. Simulation only.
     pub effects: bool,
+    /// Whether a task queue with concurrency limits has a backlog throughout, on a worker that follows
+    /// the active cluster and records how many attempts it runs at once.
+    pub concurrency: bool,
     /// Number of schedules per client. Each starts a workflow every second, and half of them are
     /// paused repeatedly.
     pub schedules: u32,
@@ -260,6 +263,7 @@ impl Default for Workload {
             heartbeats: false,
             running: false,
             effects: false,
+            concurrency: false,
             regional_worker: false,
             schedules: 0,
             all_rpcs: false,

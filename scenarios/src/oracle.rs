@@ -96,6 +96,20 @@ pub enum Op {
         #[serde(default)]
         scheduled_ms: i64,
     },
+    /// An attempt of a task queue with concurrency limits was completed. It began with the call.
+    LimitedAttempt {
+        /// Empty for none.
+        fairness_key: String,
+        /// How long it ran before its worker sent the result.
+        ran_ms: u64,
+        /// The namespace's version, unless it changed meanwhile.
+        failover_version: Option<i64>,
+    },
+    /// That task queue was described after its last workflow had closed.
+    SlotsLeft {
+        /// Unset if the call failed.
+        in_use: Option<u64>,
+    },
     /// A request whose effect is not looked up in a history. The call's workflow id is its target.
     Request {
         /// The protobuf package and the name of the RPC.
@@ -239,7 +253,8 @@ impl Op {
             Self::WorkflowTask { .. } => "workflow task",
             Self::Activity { .. } => "activity",
             Self::Heartbeat { .. } => "heartbeat",
-            Self::Attempt { .. } => "attempt",
+            Self::Attempt { .. } | Self::LimitedAttempt { .. } => "attempt",
+            Self::SlotsLeft { .. } => "description of slots",
             Self::Request { .. } => "request",
         }
     }
@@ -295,7 +310,9 @@ impl Call {
     /// The call in a few words.
     pub fn describe(&self) -> String {
         let detail = match &self.op {
-            Op::Start | Op::Delete => String::new(),
+            Op::Start | Op::Delete | Op::LimitedAttempt { .. } | Op::SlotsLeft { .. } => {
+                String::new()
+            }
             Op::Query { signals } => format!(" reporting {signals} signals"),
             Op::Schedule { change } => format!(" ({})", change.name()),
             Op::Signal { name } => format!(" {name:?}"),

@@ -2,7 +2,9 @@
 //! watch lag and roles. Every call goes to the oracle.
 
 mod api;
+mod balancer;
 mod clients;
+mod concurrency;
 mod effects;
 mod heartbeats;
 mod interventions;
@@ -119,6 +121,8 @@ pub(crate) struct Workload {
     traffic: Arc<Traffic>,
     loops: JoinSet<()>,
     workers: Workers,
+    /// Empty without `workload.concurrency`.
+    limited_worker: JoinSet<()>,
     probes: JoinSet<()>,
     stop_probes: CancellationToken,
     /// The longest time that a signal in another namespace took.
@@ -161,6 +165,12 @@ impl Workload {
             let application = effects::Application::start(world, oracle.clone(), stop).await?;
             loops.spawn(application.run());
         }
+        let mut limited_worker = JoinSet::new();
+        if drill.workload.concurrency {
+            let queue = concurrency::LimitedQueue::set_up(sides.clone(), oracle.clone()).await?;
+            limited_worker.spawn(queue.clone().run_worker());
+            loops.spawn(queue.run_clients(traffic.stop.clone()));
+        }
         let pace = match world.machine.simulation() {
             Some(_) => probe::Pace::LOOSE,
             None => probe::Pace::CLOSE,
@@ -194,6 +204,7 @@ impl Workload {
             traffic,
             loops,
             workers,
+            limited_worker,
             probes,
             stop_probes,
             neighbours,
@@ -220,7 +231,8 @@ impl Workload {
     }
 
     /// Ends the workers.
-    pub(crate) async fn stop_workers(self) {
+    pub(crate) async fn stop_workers(mut self) {
+        self.limited_worker.shutdown().await;
         self.workers.stop().await;
     }
 }

@@ -98,7 +98,12 @@ impl Holdings {
             Op::Reset { new_run_id } => self.runs.contains(new_run_id),
             Op::Delete => !self.runs.contains(&call.run_id),
             // They have judges of their own.
-            Op::Effect { .. } | Op::Query { .. } | Op::Schedule { .. } | Op::Request { .. } => true,
+            Op::Effect { .. }
+            | Op::LimitedAttempt { .. }
+            | Op::SlotsLeft { .. }
+            | Op::Query { .. }
+            | Op::Schedule { .. }
+            | Op::Request { .. } => true,
             Op::Signal { name } => self.signals.contains(&named(name)),
             Op::Cancel { reason } => self.cancellations.contains(&named(reason)),
             Op::Terminate { reason } => self.terminations.contains(&named(reason)),
@@ -296,6 +301,8 @@ fn should_have_come_back(case: &Case, surviving: &Histories, call: &Call) -> boo
         Op::Start
         | Op::Delete
         | Op::Effect { .. }
+        | Op::LimitedAttempt { .. }
+        | Op::SlotsLeft { .. }
         | Op::Query { .. }
         | Op::Schedule { .. }
         | Op::Request { .. }

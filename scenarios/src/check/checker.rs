@@ -39,6 +39,8 @@ pub enum Checker {
     RunningWorkflows,
     /// Each call through a gateway has one effect (`workload.effects`).
     Effects,
+    /// A task queue keeps its concurrency limits, and frees every slot (`workload.concurrency`).
+    ConcurrencyLimits,
     /// Every Nexus operation completes once.
     NexusOperations,
     /// A query reflects the writes that were acknowledged before it.

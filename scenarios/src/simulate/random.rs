@@ -32,6 +32,8 @@ pub(crate) enum Shape {
     ThreeClusters,
     /// A namespace with a continuous backup.
     Backup,
+    /// A task queue with concurrency limits.
+    Limits,
     /// Four clusters, and interrupted moves between two pairs of them.
     Move,
 }

@@ -362,6 +362,8 @@ async fn attempt(client: &Client, id: &str, op: &Op) -> Result<(), Status> {
         Op::Start
         | Op::Delete
         | Op::Effect { .. }
+        | Op::LimitedAttempt { .. }
+        | Op::SlotsLeft { .. }
         | Op::Query { .. }
         | Op::Schedule { .. }
         | Op::Request { .. }

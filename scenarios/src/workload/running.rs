@@ -1,7 +1,6 @@
 //! Workflows that are running when a fault begins, and whose worker survives it. The worker follows
 //! the active cluster and retries its calls, so no task of these workflows may time out.
 
-mod balancer;
 mod worker;
 
 use std::{sync::Arc, time::Duration};
@@ -15,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     FINISH,
+    balancer::Balancer,
     clients::{Traffic, on_schedule},
 };
 use crate::{
@@ -22,7 +22,6 @@ use crate::{
     definition::Kind,
     oracle::Op,
 };
-use balancer::Balancer;
 use worker::Activity;
 
 /// Heartbeat timeouts in seconds. A takeover outlasts the short ones.

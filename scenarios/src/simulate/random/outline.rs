@@ -83,6 +83,8 @@ pub(super) struct Outline {
     has_backup: bool,
     /// Applies only with a backup. It precedes the episodes.
     backup_fault: Option<&'static str>,
+    /// Whether the workload has a task queue with concurrency limits.
+    has_limits: bool,
 }
 
 /// The active cluster reaches only one standby, and then dies and never returns.
@@ -171,6 +173,7 @@ impl Outline {
             collects: false,
             has_backup: false,
             backup_fault: None,
+            has_limits: false,
         };
         if random.number().is_multiple_of(6) {
             let replaced = outline.episodes.drain(..).take(3);
@@ -191,6 +194,7 @@ impl Outline {
             (outline.episodes, outline.automatic) = (Vec::new(), Vec::new());
             (outline.moves, outline.backup_fault) = (Some(moves), None);
         }
+        outline.has_limits = pick(random, &[true, false, false]);
         outline
     }
 
@@ -204,6 +208,7 @@ impl Outline {
             Shape::ThreeClusters => self.clusters == 3,
             Shape::Move => self.moves.is_some(),
             Shape::Backup => self.has_backup,
+            Shape::Limits => self.has_limits,
         }
     }
 
@@ -246,6 +251,7 @@ impl Outline {
             add(&|outline| outline.is_sync = !outline.automatic.is_empty());
         }
         add(&|outline| outline.collects = false);
+        add(&|outline| outline.has_limits = false);
         add(&|outline| outline.backup_fault = None);
         add(&|outline| outline.has_backup = false);
         add(&|outline| outline.clusters -= usize::from(outline.clusters == 3));
@@ -303,6 +309,7 @@ impl Outline {
         // Clients that stay with the lost cluster would retry indefinitely.
         let workload = workload.chain(survivors.map(|names| format!("clients = {names:?}\n")));
         let workload = workload.chain(has_witness.then(|| "effects = true\n".to_owned()));
+        let workload = workload.chain(self.has_limits.then(|| "concurrency = true\n".to_owned()));
         let steps = script.steps.iter().map(|step| format!("  {{ {step} }},\n"));
         format!(
             "name = \"random\"\n\

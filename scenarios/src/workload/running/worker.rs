@@ -24,10 +24,12 @@ use scenarios_load::{
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::balancer::Balancer;
 use crate::{
     check::RUNNING_WAIT,
-    workload::heartbeats::{complete, queue},
+    workload::{
+        balancer::Balancer,
+        heartbeats::{complete, queue},
+    },
 };
 
 pub(super) const QUEUE: &str = "running";
@@ -37,7 +39,6 @@ const LATE_QUEUE_POLLED_AFTER: Duration = Duration::from_secs(15);
 /// Leaves ten seconds for a failover. A cluster that is isolated meanwhile sees it expire.
 const LATE_QUEUE_TIMEOUT: Duration = Duration::from_secs(25);
 const POLLERS: usize = 8;
-const POLL_TIMEOUT: Duration = Duration::from_secs(70);
 const HOUR: Duration = Duration::from_secs(3_600);
 /// Longer than a failover, and short enough that a stranded attempt is retried within the drill.
 const INSTANT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -151,7 +152,7 @@ pub(super) async fn run_regional(balancer: &Balancer, stop: &CancellationToken) 
 }
 
 fn run_workflows(balancer: &Balancer) -> BoxFuture<'_, ()> {
-    stream::repeat_with(move || poll_workflow_task(balancer))
+    stream::repeat_with(move || balancer.poll_workflow_task(QUEUE))
         .buffer_unordered(POLLERS)
         .for_each_concurrent(None, move |task| complete_workflow_task(balancer, task))
         .boxed()
@@ -163,50 +164,10 @@ fn run_activities<'a>(
     identity: &'a str,
     stop: &'a CancellationToken,
 ) -> BoxFuture<'a, ()> {
-    stream::repeat_with(move || poll_activity_task(balancer, name, identity))
+    stream::repeat_with(move || balancer.poll_activity_task(name, identity))
         .buffer_unordered(POLLERS)
         .for_each_concurrent(None, move |task| run_activity(balancer, task, stop))
         .boxed()
-}
-
-async fn poll_workflow_task(balancer: &Balancer) -> api::PollWorkflowTaskQueueResponse {
-    let polled = balancer.call(|side| async move {
-        let request = api::PollWorkflowTaskQueueRequest {
-            namespace: side.namespace(),
-            task_queue: Some(queue(QUEUE)),
-            identity: QUEUE.to_owned(),
-            ..Default::default()
-        };
-        side.api()
-            .poll_workflow_task_queue(timed(request, POLL_TIMEOUT))
-            .await
-    });
-    polled
-        .await
-        .map(tonic::Response::into_inner)
-        .unwrap_or_default()
-}
-
-async fn poll_activity_task(
-    balancer: &Balancer,
-    name: &str,
-    identity: &str,
-) -> api::PollActivityTaskQueueResponse {
-    let polled = balancer.call(|side| async move {
-        let request = api::PollActivityTaskQueueRequest {
-            namespace: side.namespace(),
-            task_queue: Some(queue(name)),
-            identity: identity.to_owned(),
-            ..Default::default()
-        };
-        side.api()
-            .poll_activity_task_queue(timed(request, POLL_TIMEOUT))
-            .await
-    });
-    polled
-        .await
-        .map(tonic::Response::into_inner)
-        .unwrap_or_default()
 }
 
 /// Returns `None` for an empty poll.
@@ -241,22 +202,7 @@ async fn complete_workflow_task(balancer: &Balancer, task: api::PollWorkflowTask
     let Some(answer) = decide(&task) else {
         return;
     };
-    let completed = balancer.call(|side| {
-        let request = api::RespondWorkflowTaskCompletedRequest {
-            namespace: side.namespace(),
-            task_token: task.task_token.clone(),
-            commands: answer.commands.clone(),
-            messages: answer.messages.clone(),
-            identity: QUEUE.to_owned(),
-            ..Default::default()
-        };
-        async move {
-            side.api()
-                .respond_workflow_task_completed(timed(request, CALL_TIMEOUT))
-                .await
-        }
-    });
-    let _ = completed.await;
+    let _ = balancer.complete_workflow_task(&task, &answer, QUEUE).await;
 }
 
 async fn run_activity(
@@ -278,19 +224,7 @@ async fn run_activity(
     } else if activity != Activity::Instant {
         stop.cancelled().await;
     }
-    let completed = balancer.call(|side| {
-        let request = api::RespondActivityTaskCompletedRequest {
-            namespace: side.namespace(),
-            task_token: task.task_token.clone(),
-            ..Default::default()
-        };
-        async move {
-            side.api()
-                .respond_activity_task_completed(timed(request, CALL_TIMEOUT))
-                .await
-        }
-    });
-    let _ = completed.await;
+    let _ = balancer.complete_activity(&task).await;
 }
 
 async fn heartbeat_forever(

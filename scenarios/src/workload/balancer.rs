@@ -1,5 +1,7 @@
 //! Routes calls to the active cluster, as a load balancer and an SDK's retries do together.
 
+mod worker_calls;
+
 use std::time::Duration;
 
 use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
@@ -36,6 +38,11 @@ impl Balancer {
     /// Returns the index of the side that gets the calls.
     pub(super) fn active(&self) -> usize {
         self.route.borrow().side
+    }
+
+    /// Returns the failover version under which that side has reported itself active.
+    pub(super) fn failover_version(&self) -> i64 {
+        self.route.borrow().failover_version
     }
 
     /// Returns when the calls go to another side than at the time of this call.
