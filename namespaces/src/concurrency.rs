@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, num::NonZeroU32};
 
-use namespaces_keys::KeyLimitSetting;
+use namespaces_keys::{KEY_LIMIT_PREFIX, KeyLimitSetting};
 use proto_ids::{ClusterName, FormatLevel};
 use proto_messages::temporal::api::enums::v1::TaskQueueType;
 
@@ -15,6 +15,10 @@ use crate::{error::Refusal, namespace::Namespace, rules::Topology};
 pub const CONCURRENCY_LIMITS_FROM: FormatLevel = FormatLevel::V7;
 
 const ACTIVITY: i32 = TaskQueueType::Activity as i32;
+
+/// The limits of a task queue's name.
+const NAME_BYTES_MAX: usize = 1_000;
+const RESERVED_PREFIX: &str = "/_sys/";
 
 /// Every shard keeps their names in memory.
 const LIMITED_QUEUES_MAX: usize = 1_000;
@@ -91,15 +95,19 @@ pub(crate) fn check(
 
 fn check_key_limits(before: Option<&Namespace>, after: &Namespace) -> Result<(), Refusal> {
     for (key, value) in &after.data {
-        let Some(task_queue) = KeyLimitSetting::task_queue_of(key) else {
-            continue;
-        };
-        if before.is_some_and(|before| before.data.get(key) == Some(value)) {
+        // A key in another letter case is a mistake, and would be ignored.
+        let is_meant = (key.get(..KEY_LIMIT_PREFIX.len()))
+            .is_some_and(|start| start.eq_ignore_ascii_case(KEY_LIMIT_PREFIX));
+        if !is_meant || before.is_some_and(|before| before.data.get(key) == Some(value)) {
             continue;
         }
-        if task_queue.is_empty() {
+        let is_name = |name: &str| {
+            (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.starts_with(RESERVED_PREFIX)
+        };
+        if !KeyLimitSetting::task_queue_of(key).is_some_and(is_name) {
             return Err(Refusal::Invalid(format!(
-                "the key {key} must end with the name of a task queue"
+                "the key of a limit per fairness key must be {KEY_LIMIT_PREFIX} and the name of a task \
+                 queue, which has 1 to {NAME_BYTES_MAX} bytes and does not begin with {RESERVED_PREFIX}"
             )));
         }
         let parsed = value.parse::<KeyLimitSetting>();
@@ -112,7 +120,6 @@ fn check_key_limits(before: Option<&Namespace>, after: &Namespace) -> Result<(),
 mod tests {
     use std::sync::Arc;
 
-    use namespaces_keys::KEY_LIMIT_PREFIX;
     use proto_ids::Release;
 
     use super::*;
@@ -165,6 +172,20 @@ mod tests {
         let per_key = valid.concurrency_limits("pay").unwrap().per_key;
         assert_eq!(per_key, NonZeroU32::new(3));
         assert!(namespace("off", &["west"]).limited_task_queues().is_empty());
+    }
+
+    #[test]
+    fn a_limit_per_key_must_name_a_possible_task_queue() {
+        let names = [String::new(), "/_sys/pay/1".to_owned(), "x".repeat(1_001)];
+        let keys = names.map(|name| format!("{KEY_LIMIT_PREFIX}{name}"));
+        for key in keys
+            .into_iter()
+            .chain(["meridian.concurrencyperkey/pay".to_owned()])
+        {
+            let mut invalid = namespace("off", &["west"]);
+            invalid.data.insert(key.clone(), "1".into());
+            assert!(check(&topology(), None, &invalid).is_err(), "{key}");
+        }
     }
 
     #[test]

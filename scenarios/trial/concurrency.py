@@ -112,11 +112,10 @@ class Trial:
         deployment.delay_links(ONE_WAY_SECONDS)
         await deployment.active.cli(f"namespace update -n {NAMESPACE} --durability sync")
         await deployment.active.cli(f"task-queue limit -n {NAMESPACE} -t {TASK_QUEUE} --total {LIMIT} --per-key {LIMIT_PER_KEY}")
-        client = await deployment.connect(deployment.address)
+        client = await deployment.connect(deployment.address, lazy=False)
         for customer, count in CUSTOMERS.items():
             for number in range(count):
                 await client.start_workflow(Payments.run, customer, id=f"{customer}-{number}", task_queue=TASK_QUEUE)
-        await client.service_client.check_health()
         worker = Worker(client, task_queue=TASK_QUEUE, workflows=[Payments], activities=[self.overlap.charge], workflow_runner=UnsandboxedWorkflowRunner())
         deployment.stack.callback(asyncio.create_task(worker.run()).cancel)
         await self.overlap.seconds_until_full(time.monotonic())

@@ -173,10 +173,10 @@ class Deployment(Pair[TrialCluster]):
                 host.require_running()
         self.processes.require_running()
 
-    async def connect(self, address: str) -> Client:
+    async def connect(self, address: str, *, lazy: bool = True) -> Client:
         ca, certificate, key = ((self.folder / "certs" / name).read_bytes() for name in ("ca.pem", "operator.pem", "operator.key"))
         tls = TLSConfig(server_root_ca_cert=ca, client_cert=certificate, client_private_key=key)
-        return await Client.connect(address, namespace=NAMESPACE, tls=tls, lazy=True)
+        return await Client.connect(address, namespace=NAMESPACE, tls=tls, lazy=lazy)
 
     async def balancer_command(self, line: str) -> str:
         reader, writer = await asyncio.open_unix_connection(self.folder / "haproxy.sock")

@@ -1,11 +1,12 @@
 //! `meridian task-queue`: the concurrency limits of activity task queues, and their slots in use.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use namespaces_keys::KeyLimitSetting;
+use proto_ids::WorkflowId;
 use proto_messages::{
     meridian::taskqueue::v1::{
         LimitedTaskQueue, ListConcurrencyLimitsRequest, ListConcurrencyLimitsResponse, SlotState,
@@ -21,8 +22,13 @@ use proto_messages::{
     },
 };
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use crate::{GlobalArgs, connect::Server, output};
+
+/// A standby forwards a change of the total, and shows it only when it has replicated back.
+const SHOWN_WITHIN: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Commands on task queues.
 #[derive(Clone, Debug, Subcommand)]
@@ -103,9 +109,12 @@ struct Shown {
 #[derive(Debug, Serialize)]
 struct Holder {
     fairness_key: String,
-    workflow_id: String,
+    /// Unset for a standalone activity.
+    workflow_id: Option<String>,
     run_id: String,
-    scheduled_event_id: i64,
+    /// Empty while the attempt is being started.
+    activity_id: String,
+    is_paused: bool,
 }
 
 fn parse_total(text: &str) -> Result<TotalLimit, &'static str> {
@@ -158,11 +167,30 @@ async fn limit(mut args: LimitArgs) -> anyhow::Result<()> {
         };
         updated.context(server.cannot(action))?;
     }
-    let report = list(&server, &args.namespace, task_queue).await?;
+    let deadline = Instant::now() + SHOWN_WITHIN;
+    let mut report = list(&server, &args.namespace, task_queue).await?;
+    while !args.is_shown_in(&report) {
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "the change was accepted, but {} shows other limits; check them in cluster {}",
+            server.address(),
+            report.active_cluster
+        );
+        sleep(POLL_INTERVAL).await;
+        report = list(&server, &args.namespace, task_queue).await?;
+    }
     args.global.output.print(&report, |it| it.lines(task_queue))
 }
 
 impl LimitArgs {
+    fn is_shown_in(&self, report: &Report) -> bool {
+        let shown = report.task_queues.first().and_then(|queue| queue.limit);
+        self.total.is_none_or(|total| match total {
+            TotalLimit::Off => shown.is_none(),
+            TotalLimit::Attempts(count) => shown == Some(count.unsigned_abs()),
+        })
+    }
+
     fn total_update(&self, total: TotalLimit) -> UpdateTaskQueueConfigRequest {
         UpdateTaskQueueConfigRequest {
             namespace: self.namespace.to_string(),
@@ -218,11 +246,17 @@ impl From<LimitedTaskQueue> for Shown {
             slots_in_use: slots.slots_in_use,
             keys_at_limit: slots.keys_at_limit,
             waiting_tasks: slots.waiting_tasks,
-            holders: Vec::from_iter(slots.holders.into_iter().map(|holder| Holder {
-                fairness_key: holder.fairness_key,
-                workflow_id: holder.workflow_id,
-                run_id: holder.run_id,
-                scheduled_event_id: holder.scheduled_event_id,
+            holders: Vec::from_iter(slots.holders.into_iter().map(|holder| {
+                Holder {
+                    fairness_key: holder.fairness_key,
+                    workflow_id: (WorkflowId::new(holder.workflow_id.as_str())
+                        .activity_id()
+                        .is_none())
+                    .then_some(holder.workflow_id),
+                    run_id: holder.run_id,
+                    activity_id: holder.activity_id,
+                    is_paused: holder.is_paused,
+                }
             })),
         }
     }
@@ -294,13 +328,20 @@ impl Shown {
         if self.holders.is_empty() {
             return Vec::new();
         }
-        let header = ["fairness key", "workflow id", "run id", "scheduled event"];
+        let header = [
+            "fairness key",
+            "workflow id",
+            "run id",
+            "activity id",
+            "paused",
+        ];
         let rows = self.holders.iter().map(|holder| {
             vec![
                 holder.fairness_key.clone(),
-                holder.workflow_id.clone(),
+                holder.workflow_id.as_deref().unwrap_or("-").to_owned(),
                 holder.run_id.clone(),
-                holder.scheduled_event_id.to_string(),
+                holder.activity_id.clone(),
+                if holder.is_paused { "yes" } else { "no" }.to_owned(),
             ]
         });
         [vec![String::new()], output::table(&header, rows)].concat()

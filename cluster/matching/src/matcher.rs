@@ -231,6 +231,22 @@ impl<P, T> Matcher<P, T> {
         self.by_key = None;
     }
 
+    /// Returns the task that a waiting poller would get next, apart from the rate of the queue.
+    pub fn next_task(
+        &mut self,
+        now: Timestamp,
+        terms: impl Fn(&T) -> Terms<'_>,
+        is_full: IsKeyFull<'_>,
+    ) -> Option<&T> {
+        self.pollers.front()?;
+        let pace = self.pace.lock();
+        let index = KeyIndex::current(&mut self.by_key, &pace.keys, &self.tasks, terms);
+        match index.next(&pace.keys, Some(is_full), now) {
+            Next::Task(place) => self.tasks.get(&place),
+            Next::WaitUntil(_) | Next::Never => None,
+        }
+    }
+
     /// The next pair, when there is one and the rates allow it. `terms` tells what a task has to wait for: queries neither
     /// wait nor count.
     pub fn step(&mut self, now: Timestamp, terms: impl Fn(&T) -> Terms<'_>) -> Step<P, T> {
@@ -261,10 +277,7 @@ impl<P, T> Matcher<P, T> {
             let generation = pace.keys.generation();
             self.by_key.take_if(|index| index.generation != generation);
             if pace.keys.are_limited() || is_full.is_some() {
-                let tasks = self.tasks.iter().map(|(place, task)| (*place, terms(task)));
-                let index = self
-                    .by_key
-                    .get_or_insert_with(|| Box::new(KeyIndex::new(generation, tasks)));
+                let index = KeyIndex::current(&mut self.by_key, &pace.keys, &self.tasks, &terms);
                 place = match index.next(&pace.keys, is_full, now) {
                     Next::Task(place) => place,
                     Next::WaitUntil(until) => {

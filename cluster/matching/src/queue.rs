@@ -131,6 +131,10 @@ struct State {
     config: Option<Box<TaskQueueConfig>>,
     /// Set in a root partition while its task queue has a concurrency limit.
     slots: Option<Arc<SlotCount>>,
+    /// The number of the last slot that this version took.
+    last_ticket: u64,
+    /// When its slots were last described.
+    described_at: Timestamp,
 }
 
 impl Queue {
@@ -170,6 +174,8 @@ impl Queue {
                 worker_limit: None,
                 config: None,
                 slots: None,
+                last_ticket: 0,
+                described_at: Timestamp::ZERO,
             }),
             reading: AtomicBool::new(false),
             store_access: Default::default(),
@@ -300,53 +306,54 @@ impl Queue {
 
     /// Pairs whatever can be paired, and tells whether that leaves too much.
     fn pump(self: &Arc<Self>, state: &mut State, now: Timestamp) {
-        self.pair(state, now);
+        while self.pair_one(state, now) {}
         self.report(state, now);
     }
 
-    fn pair(self: &Arc<Self>, state: &mut State, now: Timestamp) {
-        while !state.is_paused() {
-            let (step, slot) = state.step(now);
-            match step {
-                Step::Idle => return,
-                Step::Wait(until) => {
-                    // One timer does for all who wait.
-                    let is_due = state.pumps_at.is_some_and(|at| at <= until);
-                    if !state.matcher.is_stopped() && !is_due {
-                        state.pumps_at = Some(until);
-                        self.pump_at(until, now);
-                    }
-                    return;
-                }
-                Step::Pair(poller, task) => {
-                    let held = matches!(task.origin, Origin::Held(_));
-                    if held {
-                        state.held -= 1;
-                    }
-                    if task.is_dead(now) {
-                        state.matcher.refund(task.terms());
-                        // The poller stays first in line for the next one.
-                        state.complete(task, Fate::Done);
-                        state.matcher.add_poller_by(poller, |it| it.is_distant);
-                        continue;
-                    }
-                    if !task.is_call() {
-                        state.traffic.dispatched(task.priority(), now);
-                    }
-                    let assigned = Assigned {
-                        task: Some(Box::new(task)),
-                        waited: now.since(poller.since),
-                        queue: Arc::downgrade(self),
-                        slot: slot.map(Box::new),
-                    };
-                    if let Err(mut back) = poller.hand.send(assigned)
-                        && let Some(task) = back.task.take()
-                    {
-                        state.give_back(*task, POLL_GONE);
-                    }
-                }
-            }
+    /// Returns false if no pair can be made now.
+    fn pair_one(self: &Arc<Self>, state: &mut State, now: Timestamp) -> bool {
+        if state.is_paused() {
+            return false;
         }
+        let (step, slot) = state.step(now);
+        let (poller, task) = match step {
+            Step::Pair(poller, task) => (poller, task),
+            Step::Idle => return false,
+            Step::Wait(until) => {
+                // One timer does for all who wait.
+                let is_due = state.pumps_at.is_some_and(|at| at <= until);
+                if !state.matcher.is_stopped() && !is_due {
+                    state.pumps_at = Some(until);
+                    self.pump_at(until, now);
+                }
+                return false;
+            }
+        };
+        if matches!(task.origin, Origin::Held(_)) {
+            state.held -= 1;
+        }
+        if task.is_dead(now) {
+            state.matcher.refund(task.terms());
+            // The poller stays first in line for the next one.
+            state.complete(task, Fate::Done);
+            state.matcher.add_poller_by(poller, |it| it.is_distant);
+            return true;
+        }
+        if !task.is_call() {
+            state.traffic.dispatched(task.priority(), now);
+        }
+        let assigned = Assigned {
+            task: Some(Box::new(task)),
+            waited: now.since(poller.since),
+            queue: Arc::downgrade(self),
+            slot: slot.map(Box::new),
+        };
+        if let Err(mut back) = poller.hand.send(assigned)
+            && let Some(task) = back.task.take()
+        {
+            state.give_back(*task, POLL_GONE);
+        }
+        true
     }
 
     /// Whether it was not used for `idle` and holds nothing.
@@ -356,7 +363,7 @@ impl Queue {
             && state.matcher.tasks() == 0
             && state.backlog.is_empty()
             && state.backlog.finished.is_empty()
-            && self.now().since(state.last_poll) > idle
+            && self.now().since(state.last_poll.max(state.described_at)) > idle
             && self.now().since(state.traffic.added_at) > idle
     }
 

@@ -32,8 +32,15 @@ struct ActivityKey {
 #[derive(Debug)]
 struct Holder {
     fairness_key: Arc<str>,
-    is_started: bool,
+    /// Set while history reports its attempt.
+    started: Option<Started>,
     tickets: u32,
+}
+
+#[derive(Debug)]
+struct Started {
+    activity_id: String,
+    is_paused: bool,
 }
 
 #[derive(Debug)]
@@ -65,13 +72,14 @@ pub(crate) struct Slots {
     freed: Option<Freed>,
 }
 
-fn split(holder: SlotHolder) -> (ActivityKey, String) {
-    let activity = ActivityKey {
-        workflow_id: holder.workflow_id,
-        run_id: holder.run_id,
-        scheduled_event_id: holder.scheduled_event_id,
-    };
-    (activity, holder.fairness_key)
+impl ActivityKey {
+    fn of(holder: &SlotHolder) -> Self {
+        Self {
+            workflow_id: holder.workflow_id.clone(),
+            run_id: holder.run_id.clone(),
+            scheduled_event_id: holder.scheduled_event_id,
+        }
+    }
 }
 
 impl Slots {
@@ -141,8 +149,8 @@ impl Slots {
     /// Takes a slot for a task that a poll is about to start. The caller has checked the limits.
     pub(crate) fn reserve(&mut self, task: SlotHolder) -> SlotTicket {
         debug_assert!(self.has_free_slot() && !self.is_key_full(&task.fairness_key));
-        let (activity, fairness_key) = split(task);
-        self.hold(&activity, &fairness_key, |holder| holder.tickets += 1);
+        let activity = ActivityKey::of(&task);
+        self.hold(activity.clone(), &task.fairness_key).tickets += 1;
         self.last_ticket += 1;
         let ticket = Ticket {
             activity,
@@ -181,11 +189,10 @@ impl Slots {
     /// Takes a report of the current session.
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
-            Change::Taken(holder) => {
-                let (activity, fairness_key) = split(holder);
-                self.hold(&activity, &fairness_key, |holder| holder.is_started = true);
+            Change::Taken(holder) => self.note_started(holder),
+            Change::Freed(holder) => {
+                self.release(&ActivityKey::of(&holder), |it| it.started = None)
             }
-            Change::Freed(holder) => self.release(&split(holder).0, |it| it.is_started = false),
             Change::SettledTicket(number) => self.settle(number),
         }
     }
@@ -203,11 +210,19 @@ impl Slots {
             (Reverse(self.by_key.get(key)), key, *activity)
         });
         let first = all.into_iter().take(count_max);
-        Vec::from_iter(first.map(|(activity, holder)| SlotHolder {
-            workflow_id: activity.workflow_id.clone(),
-            run_id: activity.run_id.clone(),
-            scheduled_event_id: activity.scheduled_event_id,
-            fairness_key: holder.fairness_key.to_string(),
+        Vec::from_iter(first.map(|(activity, holder)| {
+            SlotHolder {
+                workflow_id: activity.workflow_id.clone(),
+                run_id: activity.run_id.clone(),
+                scheduled_event_id: activity.scheduled_event_id,
+                fairness_key: holder.fairness_key.to_string(),
+                activity_id: holder
+                    .started
+                    .as_ref()
+                    .map(|it| it.activity_id.clone())
+                    .unwrap_or_default(),
+                is_paused: holder.started.as_ref().is_some_and(|it| it.is_paused),
+            }
         }))
     }
 
@@ -218,27 +233,30 @@ impl Slots {
     }
 
     /// Gives an activity a slot of this key, unless it has one.
-    fn hold(&mut self, activity: &ActivityKey, key: &str, change: impl FnOnce(&mut Holder)) {
-        let holder = self.holders.remove(activity);
-        let earlier_key = holder.as_ref().map(|it| it.fairness_key.clone());
-        let mut holder = holder.unwrap_or_else(|| Holder {
-            fairness_key: key.into(),
-            is_started: false,
-            tickets: 0,
-        });
-        let was_started = holder.is_started;
-        let tickets_before = holder.tickets;
-        change(&mut holder);
-        // The outdated task of a started attempt can have a key that the attempt no longer has.
-        let is_outdated_task = was_started && tickets_before < holder.tickets;
-        if earlier_key.as_deref() != Some(key) && !is_outdated_task {
-            holder.fairness_key = key.into();
-            self.count_up(holder.fairness_key.clone());
-            if let Some(earlier_key) = earlier_key {
-                self.count_down(earlier_key);
-            }
+    fn hold(&mut self, activity: ActivityKey, fairness_key: &str) -> &mut Holder {
+        if !self.holders.contains_key(&activity) {
+            self.count_up(fairness_key.into());
         }
-        self.holders.insert(activity.clone(), holder);
+        self.holders.entry(activity).or_insert_with(|| Holder {
+            fairness_key: fairness_key.into(),
+            started: None,
+            tickets: 0,
+        })
+    }
+
+    fn note_started(&mut self, reported: SlotHolder) {
+        let holder = self.hold(ActivityKey::of(&reported), &reported.fairness_key);
+        holder.started = Some(Started {
+            activity_id: reported.activity_id,
+            is_paused: reported.is_paused,
+        });
+        // The slot may have been taken for an earlier attempt or an outdated task, under another key.
+        if *holder.fairness_key != reported.fairness_key {
+            let key = Arc::<str>::from(reported.fairness_key);
+            let earlier = std::mem::replace(&mut holder.fairness_key, key.clone());
+            self.count_up(key);
+            self.count_down(earlier);
+        }
     }
 
     /// Frees an activity's slot if it is neither started nor about to be.
@@ -247,7 +265,7 @@ impl Slots {
             return;
         };
         change(holder);
-        if !holder.is_started && holder.tickets == 0 {
+        if holder.started.is_none() && holder.tickets == 0 {
             let key = holder.fairness_key.clone();
             self.holders.remove(activity);
             self.count_down(key);

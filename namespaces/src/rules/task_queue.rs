@@ -11,6 +11,7 @@ use proto_messages::{
     meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues, Deployment},
     temporal::{
         api::{
+            enums::v1::TaskQueueType,
             taskqueue::v1::{
                 ConcurrencyLimitConfig, ConfigMetadata, RateLimitConfig, TaskQueueConfig,
             },
@@ -48,7 +49,8 @@ pub fn configure_task_queue(
 ) -> Result<Change, Refusal> {
     let mut after = before.clone();
     let key = (wanted.task_queue.clone(), wanted.task_queue_type);
-    let config = after.task_queues.entry(key).or_default();
+    check_removal(before, wanted)?;
+    let config = after.task_queues.entry(key.clone()).or_default();
     let metadata = |reason: &str| ConfigMetadata {
         reason: reason.to_owned(),
         update_identity: wanted.identity.clone(),
@@ -60,14 +62,14 @@ pub fn configure_task_queue(
             metadata: Some(metadata(&update.reason)),
         })
     };
-    // A removal is stored only if there was a limit, because an older peer would drop its record.
-    if let Some(update) = &wanted.update_queue_concurrency_limit
-        && (update.concurrency_limit.is_some() || config.queue_concurrency_limit.is_some())
-    {
-        config.queue_concurrency_limit = Some(ConcurrencyLimitConfig {
-            concurrency_limit: update.concurrency_limit,
-            metadata: Some(metadata(&update.reason)),
-        });
+    if let Some(update) = &wanted.update_queue_concurrency_limit {
+        config.queue_concurrency_limit =
+            update
+                .concurrency_limit
+                .map(|limit| ConcurrencyLimitConfig {
+                    concurrency_limit: Some(limit),
+                    metadata: Some(metadata(&update.reason)),
+                });
     }
     if let Some(update) = &wanted.update_queue_rate_limit {
         config.queue_rate_limit = limit(update);
@@ -85,6 +87,10 @@ pub fn configure_task_queue(
             "fairness weight overrides update rejected: exceeding maximum key size",
         ));
     }
+    // A task queue whose only limit is removed no longer counts against the maximum.
+    if wanted.update_queue_concurrency_limit.is_some() && *config == TaskQueueConfig::default() {
+        after.task_queues.remove(&key);
+    }
     check_count(before, &after)?;
     if let Some(kept) = after.worker_versioning.get_mut(&wanted.task_queue) {
         let clock = kept.clock.get_or_insert_default();
@@ -93,6 +99,21 @@ pub fn configure_task_queue(
     after.config_version += 1;
     after.notification_version = stamp.notification_version;
     Ok(Change::of(Some(before), after))
+}
+
+/// Refuses to report the removal of a concurrency limit that stays, because the request has another type.
+fn check_removal(before: &Namespace, wanted: &UpdateTaskQueueConfigRequest) -> Result<(), Refusal> {
+    let limits = before.concurrency_limits(&wanted.task_queue);
+    if wanted.update_queue_concurrency_limit.is_some()
+        && wanted.task_queue_type() != TaskQueueType::Activity
+        && limits.is_some_and(|limits| limits.total.is_some())
+    {
+        return Err(Refusal::invalid(
+            "The concurrency limit belongs to the activity task queue. Set TaskQueueType to \
+             TASK_QUEUE_TYPE_ACTIVITY.",
+        ));
+    }
+    Ok(())
 }
 
 /// The namespace with the configuration of a task queue as a Temporal Server tells it. The active cluster replaces what is here; another

@@ -45,6 +45,7 @@ pub(super) fn in_flight(a: &SyncActivityTaskAttributes) -> ActivityInfo {
         pause: a.paused.then(|| pause.unwrap_or_default()),
         reset: changes.activity_reset,
         reset_heartbeat: changes.reset_heartbeats,
+        slot: changes.slot.map(Box::new),
         request_ids: changes.request_ids.map(Box::new),
         last_deployment_version: a.last_deployment_version.clone().map(Box::new),
         task_queue: options.task_queue.unwrap_or_default().name,

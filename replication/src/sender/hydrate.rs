@@ -427,6 +427,7 @@ fn activity_attributes(run: &MutableState, activity: &ActivityInfo) -> SyncActiv
             reset_heartbeats: activity.reset_heartbeat,
             options: Some(activity.options()),
             request_ids: activity.request_ids.as_deref().cloned(),
+            slot: activity.slot.as_deref().cloned(),
         }),
         last_deployment_version: activity.last_deployment_version.as_deref().cloned(),
         started_identity: activity.identity.clone(),

@@ -6,7 +6,6 @@ use proto_messages::meridian::taskqueue::v1::{
 };
 
 use crate::{
-    snapshot::briefly,
     visit::Visit,
     widgets::{self, Tone},
 };
@@ -14,16 +13,16 @@ use crate::{
 const QUEUES_SHOWN: usize = 50;
 const TITLE: &str = "Concurrency limits";
 
-/// Returns nothing if the namespace has no limit, or the page did not wait for the response.
+/// Returns nothing if the namespace has no limit.
 pub(super) async fn card(visit: &Visit, namespace: &str) -> Markup {
     let request = ListConcurrencyLimitsRequest {
         namespace: namespace.to_owned(),
         task_queue: String::new(),
     };
-    let listed = match briefly(visit, visit.call(request)).await {
-        Some(Ok(listed)) if !listed.task_queues.is_empty() => listed,
-        Some(Err(status)) => return widgets::card(TITLE, html! {}, widgets::failed(&status)),
-        Some(Ok(_)) | None => return html! {},
+    let listed = match visit.call(request).await {
+        Ok(listed) if listed.task_queues.is_empty() => return html! {},
+        Ok(listed) => listed,
+        Err(status) => return widgets::card(TITLE, html! {}, widgets::failed(&status)),
     };
     let total = listed.task_queues.len();
     let aside = html! { @if QUEUES_SHOWN < total { "First " (QUEUES_SHOWN) " of " (total) } };

@@ -60,7 +60,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
     let (snapshot, facts, limits, history) = tokio::join!(
         Snapshot::read(visit, name),
         join_all(clusters.map(|cluster| facts(visit, &namespace, cluster))),
-        concurrency::card(visit, name),
+        briefly(visit, concurrency::card(visit, name)),
         history(visit, name),
     );
     let snapshot = snapshot?;
@@ -79,7 +79,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
                 widgets::empty(Icon::Spinner, "Running the checks", "This compares both clusters, and changes nothing.")))
         }
         (workers(clusters, &facts, &replica))
-        (limits)
+        @if let Some(limits) = limits { (limits) }
         (history)
     };
     Ok(Page::new(name, Section::Overview, body).refreshed(snapshot.refresh()))

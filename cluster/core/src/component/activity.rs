@@ -15,6 +15,7 @@ mod request;
 mod request_cancel;
 mod rule;
 mod schedule;
+mod slot;
 mod state;
 mod sync;
 mod tasks;

@@ -70,7 +70,7 @@ impl Serve for UpdateTaskQueueConfigRequest {
         let changed = changed?;
         let config = changed.task_queue_config(&self.task_queue, self.task_queue_type);
         Ok(UpdateTaskQueueConfigResponse {
-            config: config.cloned(),
+            config: Some(config.cloned().unwrap_or_default()),
         })
     }
 }

@@ -98,5 +98,7 @@ fn holder(run: &RunKey, attempt: StartedAttempt) -> SlotHolder {
         run_id: run.run_id.to_string(),
         scheduled_event_id: attempt.scheduled_event_id.get(),
         fairness_key: attempt.fairness_key,
+        activity_id: attempt.activity_id,
+        is_paused: attempt.is_paused,
     }
 }

@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::TaskKind;
 use namespaces::{CONCURRENCY_LIMITS_FROM, ConcurrencyLimits};
-use proto_messages::temporal::api::enums::v1::TaskQueueType;
+use proto_messages::{
+    meridian::history::v1::WithdrawActivityTaskStartRequest,
+    temporal::api::enums::v1::TaskQueueType,
+};
 use schema_store::task_queue::TaskQueueKey;
 use tokio::time::sleep;
 
@@ -35,6 +38,17 @@ impl Engine {
         }
         let limits = self.concurrency_limits(queue.base());
         queue.limit_by(limits.map(|limits| self.slot_count(queue.base(), limits)));
+    }
+
+    /// Gives an attempt back whose worker has shut down since its poll. An SDK would drop the task,
+    /// which would then hold its slot until it times out. The call outlives the poll.
+    pub(crate) fn withdraw_start(&self, request: WithdrawActivityTaskStartRequest) {
+        let history = self.history.clone();
+        self.tasks.spawn(TaskKind::Request, "withdraw-start", async move {
+            if let Err(error) = history.withdraw_activity_task_start(request).await {
+                tracing::info!(%error, "cannot withdraw the start of a task that no worker received");
+            }
+        });
     }
 
     /// Returns the counts of the limited task queues that are loaded.
@@ -105,14 +119,27 @@ impl Engine {
             let Some(freed) = count.slots.lock().take_freed() else {
                 continue;
             };
-            let mut family = self.family(base);
+            let family = self.family(base);
             family.iter().for_each(|queue| queue.wake_keys(&freed));
-            // The version with the most urgent and oldest task gets the slots first.
-            family.sort_by_cached_key(|queue| queue.first_task_rank());
+            share_slots(family.clone());
             for queue in &family {
                 queue.dispatch();
                 self.read_backlog(queue);
             }
+        }
+    }
+}
+
+/// Gives the free slots away one by one, while several versions compete for them.
+fn share_slots(mut versions: Vec<Arc<Queue>>) {
+    while 1 < versions.len() {
+        let ranked = versions.iter().enumerate();
+        let ranked = ranked.filter_map(|(at, queue)| Some((queue.next_rank()?, at)));
+        let Some((_, first)) = ranked.min() else {
+            return;
+        };
+        if !versions[first].dispatch_one() {
+            versions.swap_remove(first);
         }
     }
 }

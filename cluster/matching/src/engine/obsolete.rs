@@ -1,4 +1,4 @@
-//! Drops obsolete tasks from a backlog that no worker polls.
+//! Drops obsolete tasks from a backlog that no worker polls, or that a concurrency limit holds up.
 //!
 //! Normally a poll finds out that a task is obsolete. Without polls, the tasks of runs that were
 //! terminated, or that continued in another cluster, would count as backlog forever.
@@ -19,7 +19,10 @@ const NEEDED_MAX: usize = 250;
 impl Engine {
     /// Starts a check in the background, if one is due.
     pub(super) fn drop_obsolete(self: &Arc<Self>, queue: &Arc<Queue>) {
-        if !queue.is_check_due() || queue.has_worker() || (self.format_level)() < FormatLevel::V6 {
+        if !queue.is_check_due()
+            || queue.is_drained_by_polls()
+            || (self.format_level)() < FormatLevel::V6
+        {
             return;
         }
         let engine = self.clone();
@@ -70,7 +73,7 @@ impl Engine {
                 .map_err(unreadable)?;
             for (position, task) in page.tasks {
                 queue.advance_pass(Some(position));
-                if needed == NEEDED_MAX || queue.has_worker() {
+                if needed == NEEDED_MAX || queue.is_drained_by_polls() {
                     return Ok(());
                 }
                 if self.is_needed(queue, &task).await? {

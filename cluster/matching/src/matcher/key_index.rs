@@ -48,16 +48,25 @@ enum KeyState {
 }
 
 impl KeyIndex {
-    pub(super) fn new<'a>(
-        generation: u64,
-        tasks: impl Iterator<Item = (Place, Terms<'a>)>,
-    ) -> Self {
-        let mut index = Self {
-            generation,
-            ..Self::default()
-        };
-        tasks.for_each(|(place, terms)| index.insert(place, terms));
-        index
+    /// Returns the index in `cached`, which is rebuilt if it is missing or the rates have changed.
+    pub(super) fn current<'a, T>(
+        cached: &'a mut Option<Box<Self>>,
+        rates: &KeyRates,
+        tasks: &BTreeMap<Place, T>,
+        terms: impl Fn(&T) -> Terms<'_>,
+    ) -> &'a mut Self {
+        let generation = rates.generation();
+        cached.take_if(|index| index.generation != generation);
+        cached.get_or_insert_with(|| {
+            let mut index = Box::new(Self {
+                generation,
+                ..Self::default()
+            });
+            for (place, task) in tasks {
+                index.insert(*place, terms(task));
+            }
+            index
+        })
     }
 
     pub(super) fn insert(&mut self, place: Place, terms: Terms<'_>) {

@@ -13,6 +13,15 @@ use crate::{
     task::{self, Waiting},
 };
 
+/// Decides which version of a task queue gets a free slot. The lowest does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    priority: i32,
+    /// The turns of two versions cannot be compared, so with fairness the versions alternate.
+    last_ticket: Option<u64>,
+    scheduled_at: Timestamp,
+}
+
 impl Queue {
     /// Counts this queue's attempts in `count` from now on; `None` lifts the limits.
     pub(crate) fn limit_by(self: &Arc<Self>, count: Option<Arc<SlotCount>>) {
@@ -40,16 +49,39 @@ impl Queue {
         }
     }
 
-    /// Orders the queues of a task queue by their first tasks.
-    pub(crate) fn first_task_rank(&self) -> Option<(i32, Timestamp)> {
-        let state = self.state.lock();
-        let first = state.matcher.waiting().next()?;
-        Some((first.priority(), task::scheduled_at(&first.request)))
+    /// Returns the rank of the task that this queue would start next, if a poll waits for it.
+    pub(crate) fn next_rank(&self) -> Option<Rank> {
+        let now = self.now();
+        let state = &mut *self.state.lock();
+        let slots = state.slots.as_ref()?.slots.lock();
+        let takes_turns = state.matcher.turns.is_some();
+        let is_full = |key: &str| slots.is_key_full(key);
+        let task = state.matcher.next_task(now, Waiting::terms, &is_full)?;
+        Some(Rank {
+            priority: task.priority(),
+            last_ticket: takes_turns.then_some(state.last_ticket),
+            scheduled_at: task::scheduled_at(&task.request),
+        })
     }
 
-    /// Pairs waiting polls with the tasks that may start now.
+    /// Pairs one waiting poll with a task. Returns false if none may start now.
+    pub(crate) fn dispatch_one(self: &Arc<Self>) -> bool {
+        self.pair_one(&mut self.state.lock(), self.now())
+    }
+
+    /// Pairs all waiting polls with the tasks that may start now.
     pub(crate) fn dispatch(self: &Arc<Self>) {
         self.pump(&mut self.state.lock(), self.now());
+    }
+
+    /// Keeps the queue loaded, and its slots counted, as a poll would.
+    pub(crate) fn note_described(&self) {
+        self.state.lock().described_at = self.now();
+    }
+
+    /// Whether polls find the obsolete tasks. A limit can keep them from doing so indefinitely.
+    pub(crate) fn is_drained_by_polls(&self) -> bool {
+        self.has_worker() && self.state.lock().slots.is_none()
     }
 }
 
@@ -57,6 +89,8 @@ impl State {
     fn follow_limits(&mut self) {
         let limits = self.slots.as_ref().map(|it| it.slots.lock().limits());
         self.matcher.wake_all_keys();
+        // A new session numbers its tickets from the start.
+        self.last_ticket = 0;
         self.keep_per_key(limits.and_then(|limits| limits.per_key));
     }
 
@@ -82,6 +116,7 @@ impl State {
             Step::Pair(_, task) if !task.is_dead(now) => Some(slots.reserve(holder(&task.request))),
             _ => None,
         };
+        self.last_ticket = ticket.map_or(self.last_ticket, |it| it.number);
         (step, ticket.map(|it| Reservation::new(count.clone(), it)))
     }
 }
@@ -93,5 +128,6 @@ fn holder(task: &AddTaskRequest) -> SlotHolder {
         run_id: execution.run_id,
         scheduled_event_id: task.scheduled_event_id,
         fairness_key: task::fairness_key(task).to_owned(),
+        ..Default::default()
     }
 }

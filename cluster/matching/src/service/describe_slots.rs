@@ -24,10 +24,11 @@ impl MatchingService {
         let task_queue = request.task_queue.as_ref();
         let queue = self.queue(&request.namespace_id, task_queue, ACTIVITY, 0, None);
         let queue = queue.await?;
+        queue.note_described();
         self.engine.catch_up_with_namespaces().await?;
         self.engine.limit_concurrency(&queue);
         let count = queue.slot_count().ok_or_else(|| {
-            status::failed_precondition("its host applies no concurrency limit to the task queue")
+            status::unavailable("the task queue was unloaded, or its limits were removed")
         })?;
         let mut state = count.state.subscribe();
         let is_known = state.wait_for(|state| !matches!(state, CountState::Paused(_)));

@@ -176,14 +176,12 @@ impl Poll<'_> {
     /// The next task, or `None` when the time is up, the poll was cancelled, its worker has a held task or has stopped, or the process
     /// stops: a waiting poll has nothing to lose, and must not hold up a stop for a minute.
     pub(super) async fn next(&self) -> Option<Assigned> {
-        let has_stopped =
-            || !self.worker_key.is_empty() && self.engine.workers.has_stopped(self.worker_key);
         let has_held_task = || {
             self.engine
                 .evictions
                 .has_task(self.queue.base(), self.worker_key)
         };
-        if has_stopped() || has_held_task() {
+        if self.has_worker_stopped() || has_held_task() {
             return None;
         }
         let (slot, task) =
@@ -194,7 +192,7 @@ impl Poll<'_> {
             slot,
         };
         // It may have stopped since, and then nobody else ends this poll.
-        if has_stopped() {
+        if self.has_worker_stopped() {
             self.queue.expel(self.worker_key);
             self.queue.forget_poller(self.worker.identity);
         }
@@ -211,6 +209,10 @@ impl Poll<'_> {
         };
         drop(waiting);
         assigned
+    }
+
+    pub(super) fn has_worker_stopped(&self) -> bool {
+        !self.worker_key.is_empty() && self.engine.workers.has_stopped(self.worker_key)
     }
 
     /// Whether its time is up. [`Self::next`] gives a task that is there even then, and one that was refused is there again.

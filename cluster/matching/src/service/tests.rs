@@ -1,5 +1,6 @@
 //! The service over the memory store, with a history that starts whatever it is asked to.
 
+mod concurrency;
 mod order;
 mod precedence;
 mod rates;
@@ -93,9 +94,18 @@ fn world(store: &MemoryStore) -> World {
 }
 
 fn world_with(store: &MemoryStore, registry: namespaces::Registry) -> World {
+    world_served_by(store, registry, None)
+}
+
+/// `other` replaces the usual history.
+fn world_served_by(
+    store: &MemoryStore,
+    registry: namespaces::Registry,
+    other: Option<Arc<dyn HistoryService>>,
+) -> World {
     let history = Arc::new(History::default());
     let client = HistoryClient::local(4);
-    client.set_local(history.clone());
+    client.set_local(other.unwrap_or(history.clone()));
     let at = ([127, 0, 0, 1], 1).into();
     let tasks = Tasks::new("test");
     let others = MatchingClient::local();
@@ -111,7 +121,7 @@ fn world_with(store: &MemoryStore, registry: namespaces::Registry) -> World {
         membership: Membership::alone(Member {
             id: "me".into(),
             gossip: at,
-            roles: vec![(Role::Matching, at)],
+            roles: vec![(Role::Matching, at), (Role::History, at)],
             incarnation: 1,
         }),
         overload: Default::default(),

@@ -292,5 +292,18 @@ async fn a_limit_that_cannot_work_is_refused() {
         assert_eq!(code, 64, "{flags}");
     }
     assert_eq!(west.slots().await, Value::Null);
+
+    west.limit("--total 1").await;
+    let removal_without_type = api::UpdateTaskQueueConfigRequest {
+        namespace: "orders".into(),
+        task_queue: "pay".into(),
+        update_queue_concurrency_limit: Some(ConcurrencyLimitUpdate::default()),
+        ..Default::default()
+    };
+    let refused = west
+        .workflows()
+        .update_task_queue_config(removal_without_type)
+        .await;
+    assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
     stop([west]).await;
 }

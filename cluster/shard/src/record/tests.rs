@@ -284,6 +284,7 @@ fn activity(v: &mut Values) -> ActivityInfo {
         original_options: None,
         request_ids: None,
         last_deployment_version: None,
+        slot: None,
     }
 }
 

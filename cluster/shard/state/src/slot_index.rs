@@ -27,12 +27,16 @@ pub struct StartedAttempt {
     pub scheduled_event_id: EventId,
     /// Empty for none.
     pub fairness_key: String,
+    /// For operators.
+    pub activity_id: String,
+    /// For operators: no timeout frees the slot meanwhile.
+    pub is_paused: bool,
 }
 
 /// A committed change of one slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SlotEvent {
-    /// The attempt has started, or has got another fairness key.
+    /// The attempt has started, or its description has changed.
     Taken(RunKey, StartedAttempt),
     /// The attempt has ended.
     Freed(RunKey, StartedAttempt),
@@ -138,15 +142,13 @@ impl SlotIndex {
             return Vec::new();
         }
         let holding = (run.activities.values())
-            .filter(|it| it.is_started() && self.queues.contains_key(&it.task_queue));
-        Vec::from_iter(holding.map(|activity| {
-            let priorities = activity.priority.iter().chain(&run.start.priority);
-            let mut keys = priorities.map(|priority| &priority.fairness_key);
-            StartedAttempt {
-                task_queue: activity.task_queue.clone(),
-                scheduled_event_id: activity.scheduled_event_id,
-                fairness_key: (keys.find(|key| !key.is_empty()).cloned()).unwrap_or_default(),
-            }
+            .filter(|it| it.is_started() && self.queues.contains_key(it.slot_task_queue()));
+        Vec::from_iter(holding.map(|activity| StartedAttempt {
+            task_queue: activity.slot_task_queue().to_owned(),
+            scheduled_event_id: activity.scheduled_event_id,
+            fairness_key: (activity.slot_fairness_key(run.start.priority.as_ref())).to_owned(),
+            activity_id: activity.activity_id.clone(),
+            is_paused: activity.pause.is_some(),
         }))
     }
 

@@ -46,6 +46,7 @@ pub(crate) fn begin_attempt(
     }
     activity.version = version;
     activity.started_time = now;
+    activity.slot = None;
     activity.request_id = request_id;
     activity.identity = identity;
     let armed = activity.arm();
@@ -85,6 +86,9 @@ pub(super) fn change(
     let Some(activity) = decision.ms.activities.0.get_mut(&id) else {
         return;
     };
+    if !decision.ctx.limits.limited_task_queues.is_empty() {
+        activity.keep_slot(decision.ms.start.priority.as_ref());
+    }
     let was_paused = activity.pause.is_some();
     change(activity);
     activity.version = version;

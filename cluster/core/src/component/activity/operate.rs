@@ -129,13 +129,7 @@ pub struct ResetActivity {
 
 impl Decide for ResetActivity {
     fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
-        let ids = self.activities.of(decision.ms)?;
-        if self.restore_options {
-            for activity in ids.iter().filter_map(|id| decision.ms.activities.get(id)) {
-                activity.check_stays_in_slot(decision, &activity.original_options())?;
-            }
-        }
-        for id in ids {
+        for id in self.activities.of(decision.ms)? {
             let due = decision.now().plus(decision.within(self.jitter));
             change(decision, id, |activity| {
                 if !self.keep_paused {

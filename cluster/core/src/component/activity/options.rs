@@ -51,7 +51,6 @@ impl Decide for UpdateActivityOptions {
                 }
                 OptionsChange::Restore => activity.original_options(),
             };
-            activity.check_stays_in_slot(decision, &options)?;
             wanted.push((id, options));
         }
         for (id, options) in wanted {
@@ -236,26 +235,7 @@ impl ActivityInfo {
         }
     }
 
-    /// Refuses another task queue while the attempt holds a slot. The slot would become free although
-    /// a worker of the limited task queue still runs the attempt.
-    pub(super) fn check_stays_in_slot(
-        &self,
-        decision: &Decision<'_>,
-        options: &ActivityOptions,
-    ) -> Result<(), Refusal> {
-        let moves = (options.task_queue.as_ref()).is_some_and(|it| it.name != self.task_queue);
-        let limited = &decision.ctx.limits.limited_task_queues;
-        if moves && self.is_started() && limited.contains(&self.task_queue) {
-            return Err(Refusal::Precondition(format!(
-                "activity {} is running in task queue {}, which has a concurrency limit. Pause the \
-                 activity, and change its task queue when the attempt has ended",
-                self.activity_id, self.task_queue
-            )));
-        }
-        Ok(())
-    }
-
-    pub(super) fn original_options(&self) -> ActivityOptions {
+    fn original_options(&self) -> ActivityOptions {
         let original = self.original_options.as_deref().cloned();
         original.unwrap_or_else(|| self.options())
     }

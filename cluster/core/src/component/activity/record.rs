@@ -58,6 +58,7 @@ fn to_record(s: &ActivityInfo) -> stored::Activity {
         reset_heartbeat: s.reset_heartbeat,
         original_options: s.original_options.as_deref().cloned(),
         request_ids: s.request_ids.as_deref().cloned(),
+        slot: s.slot.as_deref().cloned(),
         last_deployment_version: s.last_deployment_version.as_deref().cloned(),
     }
 }
@@ -105,6 +106,7 @@ fn decode(data: &[u8]) -> Result<ActivityInfo, RecordError> {
         reset_heartbeat: s.reset_heartbeat,
         original_options: s.original_options.map(Box::new),
         request_ids: s.request_ids.map(Box::new),
+        slot: s.slot.map(Box::new),
         last_deployment_version: s.last_deployment_version.map(Box::new),
         ..ActivityInfo::default()
     })

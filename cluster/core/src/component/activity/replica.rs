@@ -55,6 +55,7 @@ fn activity_info(ms: &MutableState, activity: &ActivityInfo) -> wire::ActivityIn
         activity_reset: activity.reset,
         reset_heartbeats: activity.reset_heartbeat,
         last_deployment_version: activity.last_deployment_version.as_deref().cloned(),
+        slot: activity.slot.as_deref().cloned(),
         start_version: activity.version.get(),
         last_update_versioned_transition: ms.transitions.versioned(activity.last_transition),
         ..wire::ActivityInfo::default()

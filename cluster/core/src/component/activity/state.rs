@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster_deployments::Version;
 use proto_ids::{EventId, FailoverVersion, Timestamp, maps::HashSet};
-use proto_messages::meridian::record::v1::OperatorRequestIds;
+use proto_messages::meridian::record::v1::{AttemptSlot, OperatorRequestIds};
 use proto_messages::temporal::api::{
     activity::v1::ActivityOptions,
     common::v1::{ActivityType, Header, Payloads, Priority, RetryPolicy},
@@ -101,6 +101,8 @@ pub struct ActivityInfo {
     pub request_ids: Option<Box<OperatorRequestIds>>,
     /// The version of the worker that started the last attempt.
     pub last_deployment_version: Option<Box<Version>>,
+    /// Set if the activity was changed while its attempt ran, in a namespace with concurrency limits.
+    pub slot: Option<Box<AttemptSlot>>,
 }
 
 /// A pause, as it was asked for.

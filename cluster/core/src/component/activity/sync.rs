@@ -136,6 +136,7 @@ impl ActivityInfo {
     fn take_changes(&mut self, incoming: &Self) {
         self.stamp = incoming.stamp;
         self.changes = incoming.changes;
+        self.slot.clone_from(&incoming.slot);
         self.request_ids.clone_from(&incoming.request_ids);
         self.reset = incoming.reset && incoming.is_started();
         self.reset_heartbeat = incoming.reset_heartbeat;

@@ -28,6 +28,7 @@ struct Worker {
     /// The time of the start or of the last heartbeat.
     last_seen: Timestamp,
     is_paused: bool,
+    task_queue: String,
 }
 
 impl Worker {
@@ -41,6 +42,7 @@ impl Worker {
             identity: activity.identity.clone(),
             last_seen: ms.wall_time(activity.started_time.max(activity.last_heartbeat_time)),
             is_paused: activity.pause.is_some(),
+            task_queue: activity.slot_task_queue().to_owned(),
         })
     }
 }
@@ -72,8 +74,10 @@ pub async fn execute(
     let Some(window) = window.filter(|window| task.task.version < window.failover_version) else {
         return Outcome::Park;
     };
-    // An unknown worker is not a lost one, and no timeout applies during a pause.
-    if worker.identity.is_empty() || worker.is_paused || mutant::is(Mutant::LostWorkerAwaited) {
+    // No timeout applies during a pause, unless the attempt would then hold a slot for good.
+    let is_exempt = worker.is_paused && namespace.concurrency_limits(&worker.task_queue).is_none();
+    // An unknown worker is not a lost one.
+    if worker.identity.is_empty() || is_exempt || mutant::is(Mutant::LostWorkerAwaited) {
         return Outcome::Park;
     }
     let workers = &deps.reconnected_workers;

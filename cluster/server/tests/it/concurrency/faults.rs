@@ -13,7 +13,7 @@ use schema_store::{
 };
 
 use super::*;
-use crate::two_sides::pair::{alike, replicating};
+use crate::two_sides::pair::{alike, replicating, run};
 
 /// Keeps shards from reading their slot logs.
 #[derive(Default)]
@@ -85,7 +85,16 @@ async fn slots_survive_a_restart_and_a_move_of_shards() {
 async fn the_limits_and_the_slots_follow_a_switchover() {
     simulate();
     let (west, east) = replicating().await;
-    west.limit("--total 3 --per-key 1").await;
+    let at_standby = east.limit("--total 3").await;
+    assert_eq!(at_standby["task_queues"][0]["limit"], 3);
+    west.limit("--per-key 1").await;
+    for cluster in [&west, &east] {
+        until("the two changes are merged", async || {
+            let slots = cluster.slots().await;
+            slots["limit"] == 3 && slots["limit_per_key"] == 1
+        })
+        .await;
+    }
     let ids = ["a1", "a2", "b1", "c1", "d1"];
     west.order(&ids).await;
     let running = west.take_payments().await;
@@ -105,6 +114,32 @@ async fn the_limits_and_the_slots_follow_a_switchover() {
     west.pay(&running[0]).await;
     assert_eq!(id_of(&west.poll_payment().await.unwrap()), "a2");
     assert_eq!(west.slots().await["slots_in_use"], 3);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_lost_worker_frees_its_slot_although_its_activity_is_paused() {
+    simulate();
+    let (west, east) = replicating().await;
+    west.limit("--total 1").await;
+    expect(&west, 0, "namespace update --worker-reconnect-timeout 5s").await;
+    west.order(&["paused", "waiting"]).await;
+    west.poll_payment().await.unwrap();
+    let pause = api::PauseActivityRequest {
+        namespace: "orders".into(),
+        execution: run("paused", ""),
+        activity: Some(api::pause_activity_request::Activity::Id("pay".into())),
+        ..Default::default()
+    };
+    west.workflows().pause_activity(pause).await.unwrap();
+    assert_eq!(west.slots().await["holders"][0]["is_paused"], true);
+    until("east has the pause", async || {
+        let (_, report) = cli(&east, "preflight --to east").await;
+        report["verdict"] == "go"
+    })
+    .await;
+    expect(&east, 0, "namespace failover --to east").await;
+    east.until_slots(0, 1).await;
     stop([west, east]).await;
 }
 

@@ -25,6 +25,8 @@ fn attempt(task_queue: &str) -> StartedAttempt {
         task_queue: task_queue.into(),
         scheduled_event_id: EventId::new(5),
         fairness_key: String::new(),
+        activity_id: String::new(),
+        is_paused: false,
     }
 }
 

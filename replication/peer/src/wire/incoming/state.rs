@@ -290,6 +290,7 @@ fn changes_of(activity: &ActivityInfo) -> ActivityChanges {
         activity_reset: activity.activity_reset,
         reset_heartbeats: activity.reset_heartbeats,
         request_ids: activity.request_ids.clone(),
+        slot: activity.slot.clone(),
         options: Some(ActivityOptions {
             task_queue: Some(TaskQueue {
                 name: activity.task_queue.clone(),
