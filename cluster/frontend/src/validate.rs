@@ -33,7 +33,7 @@ pub(crate) use identifier::{Checked, identifier, length, refuse, storable, unsup
 pub(crate) use metadata::{links, user_metadata};
 pub(crate) use nexus_context::nexus_context;
 pub(crate) use policy::jitter;
-pub(crate) use queue::task_queue;
+pub(crate) use queue::{masks_task_queue, task_queue};
 pub(crate) use schedule::{schedule, schedule_id, schedule_patch};
 pub(crate) use standalone::{standalone_enabled, standalone_end, standalone_run, standalone_start};
 pub(crate) use start::{NewWorkflow, listed_with, start};

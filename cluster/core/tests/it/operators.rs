@@ -263,6 +263,7 @@ fn options_change_by_field_and_come_back() {
             "RetryPolicy is not provided",
         ),
         ("task_queue.name", "TaskQueue is not provided"),
+        ("task_queue_name", "TaskQueue is not provided"),
         (
             "start_delay",
             "unsupported update_mask path: \"start_delay\"",

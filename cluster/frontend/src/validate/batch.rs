@@ -17,7 +17,7 @@ use proto_replication::temporal::server::api::adminservice::v1::StartAdminBatchO
 use super::{
     Checked, blob,
     execution::{new_id, run_id},
-    identifier, length, links, refuse, task_queue, workflow_id, workflow_options,
+    identifier, length, links, masks_task_queue, refuse, task_queue, workflow_id, workflow_options,
 };
 use crate::limits::Limits;
 
@@ -220,9 +220,7 @@ fn activity_options(of: &mut BatchOperationUpdateActivityOptions, limits: Limits
             return refuse("UpdateMask is not provided");
         }
         (Some(options), false) => {
-            let mut paths = of.update_mask.iter().flat_map(|mask| &mask.paths);
-            let is_queue = |path: &String| path == "task_queue.name" || path == "taskQueue.name";
-            if options.task_queue.is_some() && paths.any(is_queue) {
+            if options.task_queue.is_some() && masks_task_queue(of.update_mask.as_ref()) {
                 task_queue(options.task_queue.as_mut(), limits)?;
             }
         }

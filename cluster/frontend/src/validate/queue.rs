@@ -42,3 +42,15 @@ pub(super) fn not_internal(queue: Option<&TaskQueue>) -> Result<(), Status> {
     }
     Ok(())
 }
+
+/// Whether an update mask of activity options names the task queue, in any accepted spelling.
+pub(crate) fn masks_task_queue(mask: Option<&prost_types::FieldMask>) -> bool {
+    let spellings = [
+        "task_queue.name",
+        "taskQueue.name",
+        "task_queue_name",
+        "taskQueueName",
+    ];
+    let mut paths = mask.iter().flat_map(|mask| &mask.paths);
+    paths.any(|path| spellings.contains(&path.as_str()))
+}

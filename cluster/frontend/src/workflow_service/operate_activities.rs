@@ -127,10 +127,9 @@ async fn update_options(
     mut request: UpdateActivityOptionsRequest,
     request_id: String,
 ) -> Result<UpdateActivityOptionsResponse, Status> {
-    let mut paths = request.update_mask.iter().flat_map(|mask| &mask.paths);
     let options = request.activity_options.as_mut();
     let queue = options.and_then(|options| options.task_queue.as_mut());
-    if queue.is_some() && paths.any(|path| path == "task_queue.name" || path == "taskQueue.name") {
+    if queue.is_some() && validate::masks_task_queue(request.update_mask.as_ref()) {
         validate::task_queue(queue, host.limits(call.namespace.name.as_str()))?;
     }
     let execution = request.execution.take();

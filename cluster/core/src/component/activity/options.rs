@@ -135,7 +135,8 @@ fn take(into: &mut ActivityOptions, from: &ActivityOptions, path: &str) -> Resul
     };
     let priority = || from.priority.as_ref().ok_or_else(|| given("Priority"));
     match snake_case(path).as_str() {
-        "task_queue.name" => {
+        // Temporal's CLI sends the second spelling.
+        "task_queue.name" | "task_queue_name" => {
             let queue = from.task_queue.as_ref().ok_or_else(|| given("TaskQueue"))?;
             into.task_queue = Some(normal_queue(&queue.name));
         }
