@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{GlobalArgs, connect::Server, output};
 
-/// A standby forwards a change of the total, and shows it only when it has replicated back.
+/// A standby that forwards a change of the total shows it only when it has replicated back.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -179,7 +179,14 @@ async fn limit(mut args: LimitArgs) -> anyhow::Result<()> {
         sleep(POLL_INTERVAL).await;
         report = list(&server, &args.namespace, task_queue).await?;
     }
-    args.global.output.print(&report, |it| it.lines(task_queue))
+    args.global.output.print(&report, |report| {
+        let mut lines = report.lines(task_queue);
+        // Any name is valid, so a mistyped one would look like a task queue that is protected.
+        if report.task_queues.iter().any(Shown::is_idle) {
+            lines.push("this task queue has no tasks now; if it should, check its name".into());
+        }
+        lines
+    })
 }
 
 impl LimitArgs {
@@ -310,6 +317,10 @@ impl Report {
 }
 
 impl Shown {
+    fn is_idle(&self) -> bool {
+        self.slots_in_use == Some(0) && self.waiting_tasks == Some(0)
+    }
+
     fn row(&self) -> Vec<String> {
         let limit = |limit: Option<u32>| limit.map_or("off".to_owned(), |it| it.to_string());
         let count = |count: Option<u64>| count.map_or("-".to_owned(), |it| it.to_string());
