@@ -1,4 +1,4 @@
-"""Checks a task queue's concurrency limits from outside, through host kills, switchovers and automatic failovers.
+"""Checks a task queue's concurrency limits from outside, through shutdowns, host kills and failovers.
 
 Activities of the stock Python SDK count their own overlap in the worker. It must never exceed a limit, and the
 task queue must be full again soon after each fault. Tests the binary in MERIDIAN_BIN, and needs PostgreSQL, etcd
@@ -10,6 +10,7 @@ import asyncio
 import json
 import os
 import runpy
+import shutil
 import sys
 import tempfile
 import time
@@ -53,6 +54,7 @@ class Overlap:
     # The customer and the start time of each.
     running: dict[object, tuple[str, float]] = field(default_factory=dict)
     attempts: int = 0
+    retries: int = 0
     violations: list[str] = field(default_factory=list)
     # The last time at which all slots were in use, and the earliest start among those attempts.
     full_at: float = 0.0
@@ -63,6 +65,7 @@ class Overlap:
         token = object()
         self.running[token] = (customer, time.monotonic())
         self.attempts += 1
+        self.retries += activity.info().attempt > 1
         self._check()
         try:
             await asyncio.sleep(ATTEMPT_SECONDS[self.attempts % len(ATTEMPT_SECONDS)])
@@ -76,6 +79,23 @@ class Overlap:
         if len(self.running) == LIMIT:
             self.full_at = time.monotonic()
             self.full_since_start = min(began for _, began in self.running.values())
+
+    async def until_attempts_begin(self, count: int) -> None:
+        expected = self.attempts + count
+
+        async def has_begun() -> bool:
+            return self.attempts >= expected
+
+        await until("further attempts begin", has_begun, every=0.05)
+
+    async def until_start_is_in_flight(self) -> None:
+        """Waits until a slot is freed, and then for half of the round trip that confirms the next start."""
+
+        async def has_free_slot() -> bool:
+            return len(self.running) < LIMIT
+
+        await until("a slot is freed", has_free_slot, every=0.002)
+        await asyncio.sleep(ONE_WAY_SECONDS)
 
     async def seconds_until_full(self, since: float) -> float:
         """Waits until attempts that started after `since` use all slots."""
@@ -117,8 +137,22 @@ class Trial:
             for number in range(count):
                 await client.start_workflow(Payments.run, customer, id=f"{customer}-{number}", task_queue=TASK_QUEUE)
         worker = Worker(client, task_queue=TASK_QUEUE, workflows=[Payments], activities=[self.overlap.charge], workflow_runner=UnsandboxedWorkflowRunner())
-        deployment.stack.callback(asyncio.create_task(worker.run()).cancel)
+        await deployment.stack.enter_async_context(worker)
         await self.overlap.seconds_until_full(time.monotonic())
+
+    async def shut_down_workers(self, count: int) -> None:
+        """Runs further workers for a moment. A task that one of them drops would time out and be retried."""
+        client = await self.deployment.connect(self.deployment.address, lazy=False)
+        for number in range(1, count + 1):
+            async with Worker(client, task_queue=TASK_QUEUE, activities=[self.overlap.charge], graceful_shutdown_timeout=ATTEMPT_TIMEOUT):
+                await self.overlap.until_attempts_begin(LIMIT)
+                await self.overlap.until_start_is_in_flight()
+            print(f"worker shutdown {number}", file=sys.stderr)
+        # A lost task keeps the task queue from being full until its timeout. Its retry then waits behind the backlog.
+        await self._measure("worker shutdowns")
+        await self.overlap.until_attempts_begin(2 * sum(CUSTOMERS.values()))
+        if self.overlap.retries:
+            self.overlap.violations.append(f"workers that shut down lost {self.overlap.retries} tasks")
 
     async def kill_host(self, service: str) -> None:
         cluster = self.deployment.active
@@ -155,6 +189,7 @@ async def run(binary: Path, folder: Path, arguments: argparse.Namespace) -> Tria
     async with AsyncExitStack() as stack:
         trial = Trial(Deployment(stack, binary, folder, arguments.port))
         await trial.start()
+        await trial.shut_down_workers(arguments.shutdowns)
         for service in ("history", "matching", "frontend") * arguments.host_kills:
             await trial.kill_host(service)
         for _ in range(arguments.switchovers):
@@ -168,6 +203,7 @@ async def run(binary: Path, folder: Path, arguments: argparse.Namespace) -> Tria
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--shutdowns", type=int, default=20, help="the number of workers that shut down (default: 20)")
     parser.add_argument("--host-kills", type=int, default=3, help="the kills of each kind of host (default: 3)")
     parser.add_argument("--switchovers", type=int, default=20, help="the number of switchovers (default: 20)")
     parser.add_argument("--failovers", type=int, default=20, help="the number of automatic failovers (default: 20)")
@@ -186,7 +222,11 @@ def main() -> int:
         for fault, seconds in trial.seconds_until_full.items():
             print(f"{fault}: {len(seconds)} times, full again after {min(seconds)} to {max(seconds)} s")
         print(*overlap.violations, f"{overlap.attempts} attempts, {len(overlap.violations)} violations", sep="\n")
-    return 1 if overlap.violations else 0
+    if overlap.violations:
+        print(f"the logs are in {folder}", file=sys.stderr)
+        return 1
+    shutil.rmtree(folder)
+    return 0
 
 
 if __name__ == "__main__":

@@ -135,8 +135,7 @@ impl Delivery {
     }
 }
 
-/// Withdraws a start, and retries briefly. `shard` must not wait for the standby.
-pub async fn withdraw(shard: &Shard, key: &RunKey, withdrawal: impl Into<Request> + Clone) {
+async fn withdraw(shard: &Shard, key: &RunKey, withdrawal: impl Into<Request> + Clone) {
     for _ in 0..WITHDRAW_ATTEMPTS_MAX {
         let request = withdrawal.clone().into();
         match change::apply_request(shard, key, request).await {

@@ -43,7 +43,7 @@ impl HistoryService {
     /// Holds a call to the rate limits. What workers and other runs report goes first, new work last.
     fn admit(&self, rpc: &'static str, namespace_id: &str) -> Result<(), Status> {
         let priority = match rpc.split('_').next() {
-            Some("respond" | "record" | "complete" | "withdraw") => Priority::Progress,
+            Some("respond" | "record" | "complete") => Priority::Progress,
             Some("start") => Priority::Start,
             _ => Priority::Event,
         };
@@ -166,7 +166,6 @@ serve! {
     check_task(CheckTaskRequest) -> Empty, api::check_task::check_task;
     record_activity_task_started(RecordActivityTaskStartedRequest) -> public::PollActivityTaskQueueResponse,
         api::activity::started;
-    withdraw_activity_task_start(WithdrawActivityTaskStartRequest) -> Empty, api::activity::withdraw_start;
     record_child_execution_completed(RecordChildExecutionCompletedRequest) -> Empty,
         api::child::record_completed;
     schedule_first_workflow_task(ScheduleFirstWorkflowTaskRequest) -> Empty,

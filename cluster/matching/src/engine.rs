@@ -52,6 +52,7 @@ use crate::{
     backlog::{self, Backlog},
     eviction::{Evictions, Recipient},
     metrics::MatchingMetrics,
+    open_polls::OpenPolls,
     pace::Pace,
     queue::{Part, Queue},
     slot_count::SlotCount,
@@ -125,6 +126,7 @@ pub(crate) struct Engine {
     pub(crate) nexus_tasks: Answers<NexusAnswer>,
     pub(crate) evictions: Evictions,
     pub(crate) workers: Workers,
+    pub(crate) open_polls: OpenPolls,
     pub(crate) settings: Settings,
     pub(crate) metrics: MatchingMetrics,
 }
@@ -147,6 +149,7 @@ impl Engine {
             matching: deps.matching,
             membership: deps.membership,
             workers: Workers::new(settings.clone(), env.clock.clone()),
+            open_polls: OpenPolls::default(),
             settings,
             env,
             format_level: deps.format_level,

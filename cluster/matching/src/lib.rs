@@ -16,6 +16,7 @@ mod eviction;
 mod fairness;
 pub mod matcher;
 mod metrics;
+mod open_polls;
 mod pace;
 mod partition;
 mod polls;

@@ -265,7 +265,6 @@ by_workflow! {
         |r| of(&r.execution);
     record_activity_task_started(RecordActivityTaskStartedRequest) -> api::PollActivityTaskQueueResponse,
         |r| of(&r.execution);
-    withdraw_activity_task_start(WithdrawActivityTaskStartRequest) -> Empty, |r| of(&r.execution);
     check_task(CheckTaskRequest) -> Empty, |r| of(&r.execution);
     record_child_execution_completed(RecordChildExecutionCompletedRequest) -> Empty,
         |r| of(&r.parent_execution);

@@ -23,7 +23,7 @@ use crate::{
 mod started;
 mod view;
 
-pub use started::{start_confirmed_eager, started, withdraw_start};
+pub use started::{start_confirmed_eager, started};
 pub use view::ActivityView;
 
 /// RecordActivityTaskHeartbeat, by token or id.

@@ -4,10 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::TaskKind;
 use namespaces::{CONCURRENCY_LIMITS_FROM, ConcurrencyLimits};
-use proto_messages::{
-    meridian::history::v1::WithdrawActivityTaskStartRequest,
-    temporal::api::enums::v1::TaskQueueType,
-};
+use proto_messages::temporal::api::enums::v1::TaskQueueType;
 use schema_store::task_queue::TaskQueueKey;
 use tokio::time::sleep;
 
@@ -38,17 +35,6 @@ impl Engine {
         }
         let limits = self.concurrency_limits(queue.base());
         queue.limit_by(limits.map(|limits| self.slot_count(queue.base(), limits)));
-    }
-
-    /// Gives an attempt back whose worker has shut down since its poll. An SDK would drop the task,
-    /// which would then hold its slot until it times out. The call outlives the poll.
-    pub(crate) fn withdraw_start(&self, request: WithdrawActivityTaskStartRequest) {
-        let history = self.history.clone();
-        self.tasks.spawn(TaskKind::Request, "withdraw-start", async move {
-            if let Err(error) = history.withdraw_activity_task_start(request).await {
-                tracing::info!(%error, "cannot withdraw the start of a task that no worker received");
-            }
-        });
     }
 
     /// Returns the counts of the limited task queues that are loaded.

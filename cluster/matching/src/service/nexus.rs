@@ -134,6 +134,7 @@ impl MatchingService {
             limit: None,
             until,
         };
+        let open = self.engine.open_polls.open(poll.worker_key);
         while let Some(assigned) = poll.next().await {
             assigned
                 .task()
@@ -172,6 +173,7 @@ impl MatchingService {
                 ..Default::default()
             });
         }
+        poll.close_empty(open).await;
         self.engine.metrics.empty(&queue);
         Ok(PollNexusTaskQueueResponse::default())
     }

@@ -16,6 +16,7 @@ use crate::{
     engine::Engine,
     eviction,
     matcher::Slot,
+    open_polls::OpenPoll,
     partition,
     queue::{Assigned, Queue, Worker},
 };
@@ -136,6 +137,7 @@ impl MatchingService {
             limit,
             until,
         };
+        let open = self.engine.open_polls.open(poll.worker_key);
         while let Some(assigned) = poll.next().await {
             if let Some(task) = Box::pin(poll.start_activity_task(assigned, public)).await {
                 return Ok(self.with_partitions(task, &queue, &partition::READ));
@@ -144,6 +146,7 @@ impl MatchingService {
                 break;
             }
         }
+        poll.close_empty(open).await;
         self.engine.metrics.empty(&queue);
         Ok(Response::new(Default::default()))
     }
@@ -211,7 +214,14 @@ impl Poll<'_> {
         assigned
     }
 
-    pub(super) fn has_worker_stopped(&self) -> bool {
+    /// Delays the empty response to a worker that shuts down until its last tasks have left.
+    pub(super) async fn close_empty(&self, open: Option<OpenPoll<'_>>) {
+        if let Some(open) = open.filter(|_| self.has_worker_stopped()) {
+            let _ = Box::pin(tokio::time::timeout_at(self.until, open.close_last())).await;
+        }
+    }
+
+    fn has_worker_stopped(&self) -> bool {
         !self.worker_key.is_empty() && self.engine.workers.has_stopped(self.worker_key)
     }
 

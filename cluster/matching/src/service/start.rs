@@ -5,7 +5,6 @@ use prost::Message;
 use proto_messages::{
     meridian::history::v1::{
         QueryToken, RecordActivityTaskStartedRequest, RecordWorkflowTaskStartedRequest,
-        WithdrawActivityTaskStartRequest,
     },
     meridian::matching::v1::PollWorkflowTaskQueueRequest,
     temporal::api::workflowservice::v1 as api,
@@ -82,14 +81,13 @@ impl Poll<'_> {
         let slot = assigned.send_ticket();
         let task = assigned.task()?;
         let advice = assigned.advice(&self.engine.settings);
-        let request_id = self.engine.env.random.uuid();
         let start = RecordActivityTaskStartedRequest {
             namespace_id: self.queue.key.namespace_id.to_string(),
             execution: task.request.execution.clone(),
             scheduled_event_id: task.request.scheduled_event_id,
             attempt: task.request.attempt,
             stamp: task.request.stamp,
-            request_id: request_id.to_string(),
+            request_id: self.engine.env.random.uuid().to_string(),
             durable: from_backlog(task),
             range_id: task.request.range_id,
             directive: task.request.directive.as_deref().cloned(),
@@ -104,18 +102,6 @@ impl Poll<'_> {
         if started.is_err() && slot.is_none() {
             // History may have learned of a new limit first.
             self.engine.limit_concurrency(self.queue);
-        }
-        let is_unwanted = started.is_ok() && slot.is_some() && self.has_worker_stopped();
-        if is_unwanted {
-            self.engine
-                .withdraw_start(WithdrawActivityTaskStartRequest {
-                    namespace_id: self.queue.key.namespace_id.to_string(),
-                    execution: task.request.execution.clone(),
-                    scheduled_event_id: task.request.scheduled_event_id,
-                    request_id: request_id.to_string(),
-                });
-            assigned.done();
-            return None;
         }
         let response = self.settle(assigned, started).await;
         if slot.is_some() {

@@ -4,6 +4,7 @@ mod concurrency;
 mod order;
 mod precedence;
 mod rates;
+mod shutdown;
 mod versions;
 
 use std::time::Duration;

@@ -2,31 +2,21 @@
 
 use proto_ids::{EventId, RunKey};
 use proto_messages::{
-    meridian::history::v1::{
-        Empty, RecordActivityTaskStartedRequest, WithdrawActivityTaskStartRequest,
-    },
+    meridian::history::v1::RecordActivityTaskStartedRequest,
     temporal::api::workflowservice::v1::PollActivityTaskQueueResponse,
 };
 use tonic::Status;
 
 use cluster_core::{
     DecisionContext, MutableState, Refusal, TaskKind,
-    component::{
-        activity::{StartActivity, WithdrawActivityStart},
-        versioning::Dispatched,
-    },
+    component::{activity::StartActivity, versioning::Dispatched},
 };
 use cluster_deployments::version;
 use cluster_rpc::status;
 use cluster_shard::{LimitedQueue, Shard, SlotClaim, SlotTicket, StillActive};
 
 use super::view::ActivityView;
-use crate::{
-    api,
-    deliveries::{self, Delivery},
-    engine::Engine,
-    error,
-};
+use crate::{api, deliveries::Delivery, engine::Engine, error};
 
 /// Starts the attempt, and returns the response to the poll.
 pub async fn started(
@@ -102,21 +92,6 @@ pub async fn started(
     let task = view.into_task(&shard).await?;
     delivery.complete();
     Ok(task)
-}
-
-/// Undoes a start whose task matching has given to no worker.
-pub async fn withdraw_start(
-    engine: &Engine,
-    request: WithdrawActivityTaskStartRequest,
-) -> Result<Empty, Status> {
-    let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
-    let shard = engine.shard_of(&key).await?.unconfirmed();
-    let withdrawal = WithdrawActivityStart {
-        scheduled_event_id: EventId::new(request.scheduled_event_id),
-        request_id: request.request_id,
-    };
-    deliveries::withdraw(&shard, &key, withdrawal).await;
-    Ok(Empty {})
 }
 
 fn claim_slot(

@@ -22,7 +22,6 @@ struct SlotHistory {
     unreported: Mutex<Vec<Change>>,
     /// Workflow ids, in the order of their starts.
     started: Mutex<Vec<String>>,
-    withdrawn: Mutex<Vec<String>>,
 }
 
 #[tonic::async_trait]
@@ -70,15 +69,6 @@ impl HistoryService for SlotHistory {
             task_token: "token".into(),
             ..Default::default()
         }))
-    }
-
-    async fn withdraw_activity_task_start(
-        &self,
-        request: Request<history::WithdrawActivityTaskStartRequest>,
-    ) -> Result<Response<history::Empty>, Status> {
-        let execution = request.into_inner().execution.unwrap();
-        self.withdrawn.lock().push(execution.workflow_id);
-        Ok(Response::new(history::Empty {}))
     }
 }
 
@@ -207,34 +197,4 @@ async fn each_free_slot_goes_to_the_most_urgent_task_of_any_version() {
     }
     // The key of a2 is full after a1, so a2 must not let b or c pass x and y.
     assert_eq!(limited.raise(3, "1").await, ["a1", "x", "y"]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_start_for_a_worker_that_has_shut_down_meanwhile_is_withdrawn() {
-    let limited = Limited::new();
-    limited.add("old", "a", 1).await;
-    let shut_down = async {
-        limited.registry.set(self::limited(1, "off"));
-        while limited.history.started.lock().is_empty() {
-            tokio::time::sleep(START_TAKES / 10).await;
-        }
-        let request = ShutdownWorkerRequest {
-            namespace_id: NAMESPACE.into(),
-            request: Some(api::ShutdownWorkerRequest {
-                worker_instance_key: "old".into(),
-                ..Default::default()
-            }),
-        };
-        let matching = &limited.world.matching;
-        matching
-            .shutdown_worker(Request::new(request))
-            .await
-            .unwrap();
-    };
-    let shut_down = tokio::time::timeout(Duration::from_secs(10), shut_down);
-    let (has_task, shut_down) = tokio::join!(limited.poll("old"), shut_down);
-    shut_down.expect("no start began");
-    assert!(!has_task);
-    tokio::task::yield_now().await;
-    assert_eq!(*limited.history.withdrawn.lock(), ["a"]);
 }
