@@ -302,10 +302,14 @@ impl Caller {
         }
         // The namespace stands in the message, which is read for those alone who may do this in any.
         let is_asked_later = self.is_cluster || self.external.is_some();
-        match is_asked_later || self.claims.allow_somewhere(rpc.access) {
-            true => Ok(()),
-            false => Err(self.lacks(rpc, method, "")),
+        if is_asked_later || self.claims.allow_somewhere(rpc.access) {
+            return Ok(());
         }
+        let reason = format!(
+            "the call requires the role {} in its namespace",
+            access(rpc.access)
+        );
+        Err(self.refusal(rpc, method, "", Reason::Permission, reason))
     }
 
     /// No other role implies a gateway's, because a gateway can act as any of its clients.

@@ -475,5 +475,11 @@ async fn on_a_port_for_everybody_operators_services_want_a_system_role() {
             assert_eq!(answer.code(), code, "{permissions:?} {path}: {answer:?}");
         }
     }
+    // The refusal must not suggest a role for all namespaces.
+    let writer = issuer.with(&["orders:write"]);
+    let update = "/temporal.api.workflowservice.v1.WorkflowService/UpdateNamespace";
+    let refused = call(&west.channel, update, Some(&writer), &[]).await;
+    let details = String::from_utf8_lossy(refused.details());
+    assert!(details.contains("admin in its namespace"), "{details}");
     stop([west]).await;
 }
