@@ -35,6 +35,12 @@ impl KeyLimitSetting {
         }
     }
 
+    /// Whether this entry of an update deletes its key. A stored `off` for every task queue that
+    /// ever had a limit would use up the size of the namespace's settings.
+    pub fn is_removal(data_key: &str, value: &str) -> bool {
+        Self::task_queue_of(data_key).is_some() && value.parse() == Ok(Self::Off)
+    }
+
     /// Returns the data of an update that stores it.
     pub fn to_data(self, task_queue: &str) -> Data {
         [(Self::data_key(task_queue), self.to_string())].into()

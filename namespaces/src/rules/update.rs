@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use namespaces_keys::KeyLimitSetting;
 use proto_ids::ClusterName;
 use proto_messages::{
     attributes::Aliases,
@@ -172,7 +173,12 @@ fn describe(after: &mut Namespace, wanted: &Update, fails_over: bool) -> Result<
     if !wanted.owner_email.is_empty() {
         after.owner_email.clone_from(&wanted.owner_email);
     }
-    after.data.extend(wanted.data.clone());
+    for (key, value) in &wanted.data {
+        match KeyLimitSetting::is_removal(key, value) {
+            true => after.data.remove(key),
+            false => after.data.insert(key.clone(), value.clone()),
+        };
+    }
     if wanted.state != NamespaceState::Unspecified && wanted.state as i32 != after.state {
         if after.pause.is_on() && !fails_over {
             return Err(Refusal::invalid(

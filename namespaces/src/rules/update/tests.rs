@@ -304,3 +304,17 @@ fn a_hold_since_a_restore_ends_with_a_higher_version_only() {
     assert!(!there.pause.is_on() && there.failover_version > before);
     assert_eq!(there.active_cluster.as_str(), other);
 }
+
+#[test]
+fn a_removed_limit_per_key_leaves_no_key_in_the_data() {
+    let mut before = samples::global("west");
+    before.data.insert("feature".into(), "off".into());
+    let without_limit = before.data.clone();
+    let limit: KeyLimitSetting = "2".parse().unwrap();
+    before.data.extend(limit.to_data("pay"));
+    let removal = Update {
+        data: KeyLimitSetting::Off.to_data("pay"),
+        ..Default::default()
+    };
+    assert_eq!(apply(&before, removal).namespace.data, without_limit);
+}
