@@ -68,7 +68,12 @@ impl Engine {
             };
             count.slots.lock().end_session();
             let paused = CountState::Paused(cause.message().to_owned());
-            if !matches!(count.state.send_replace(paused), CountState::Paused(_)) {
+            let before = count.state.send_replace(paused);
+            if matches!(before, CountState::Complete) {
+                // A limit that is removed and set again needs another scan, and so another pause.
+                counting_since = None;
+            }
+            if !matches!(before, CountState::Paused(_)) {
                 tracing::info!(namespace_id = %base.namespace_id, task_queue = ?base.name,
                     cause = cause.message(), "counting the slots of a task queue again");
                 pauses.reset();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_ids::{FailoverVersion, TaskId};
+use proto_ids::{FailoverVersion, TaskId, Timestamp};
 use proto_messages::meridian::matching::v1::AddTaskRequest;
 use schema_store::task_queue::Position;
 use tokio::time::Instant;
@@ -25,6 +25,8 @@ struct Pass {
     newest: TaskId,
     /// The version when the pass began. Under a later one, another cluster may have run any task.
     failover_version: FailoverVersion,
+    /// The last poll or description when the pass began, if the task queue has a concurrency limit.
+    watched_at: Option<Timestamp>,
     /// `None` once the pass is complete.
     next: Option<Position>,
 }
@@ -56,14 +58,16 @@ impl Queue {
         stored.collect()
     }
 
-    /// Returns where the pass continues. A complete pass is repeated only after a new task or a
-    /// failover, so that an abandoned backlog does not load its runs forever.
+    /// Returns where the pass continues. A complete pass is repeated only after a new task, a
+    /// failover, or a poll or description of a limited task queue. So an abandoned backlog does not
+    /// load its runs forever.
     pub(crate) fn resume_pass(&self, failover_version: FailoverVersion) -> Option<Position> {
         let mut state = self.state.lock();
         let newest = state.backlog.durable;
+        let watched_at = (state.slots.is_some()).then(|| state.last_poll.max(state.described_at));
         if let Some(pass) = &state.checks.last_pass
             && pass.failover_version == failover_version
-            && (pass.next.is_some() || pass.newest == newest)
+            && (pass.next.is_some() || (pass.newest, pass.watched_at) == (newest, watched_at))
         {
             return pass.next;
         }
@@ -71,6 +75,7 @@ impl Queue {
         state.checks.last_pass = Some(Box::new(Pass {
             newest,
             failover_version,
+            watched_at,
             next,
         }));
         next

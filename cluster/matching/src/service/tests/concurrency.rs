@@ -1,5 +1,7 @@
 //! Concurrency limits across versions, with a history whose attempts never end.
 
+use std::sync::atomic::AtomicBool;
+
 use cluster_deployments::{Editor, Limits, version};
 use futures::future::join_all;
 use history::slot_change::Change;
@@ -22,6 +24,10 @@ struct SlotHistory {
     unreported: Mutex<Vec<Change>>,
     /// Workflow ids, in the order of their starts.
     started: Mutex<Vec<String>>,
+    terminated: Mutex<Vec<String>>,
+    is_counting: AtomicBool,
+    /// Set to end the current session.
+    has_doubt: AtomicBool,
 }
 
 #[tonic::async_trait]
@@ -33,6 +39,7 @@ impl HistoryService for SlotHistory {
         assert!(self.started.lock().is_empty(), "the session has ended");
         Ok(Response::new(history::OpenSlotSessionResponse {
             shard_ids: vec![1, 2, 3, 4],
+            is_counting: self.is_counting.load(Ordering::Relaxed),
             ..Default::default()
         }))
     }
@@ -42,11 +49,25 @@ impl HistoryService for SlotHistory {
         _: Request<history::PollSlotSessionRequest>,
     ) -> Result<Response<history::PollSlotSessionResponse>, Status> {
         tokio::time::sleep(5 * START_TAKES).await;
+        if self.has_doubt.swap(false, Ordering::Relaxed) {
+            return Err(status::unavailable("the slot session has ended"));
+        }
         let changes = std::mem::take(&mut *self.unreported.lock()).into_iter();
         Ok(Response::new(history::PollSlotSessionResponse {
             changes: Vec::from_iter(changes.map(|it| history::SlotChange { change: Some(it) })),
-            is_counting: false,
+            is_counting: self.is_counting.load(Ordering::Relaxed),
         }))
+    }
+
+    async fn check_task(
+        &self,
+        request: Request<CheckTaskRequest>,
+    ) -> Result<Response<history::Empty>, Status> {
+        let workflow_id = request.into_inner().execution.unwrap().workflow_id;
+        match self.terminated.lock().contains(&workflow_id) {
+            true => Err(status::not_found("the task is obsolete")),
+            false => Ok(Response::new(history::Empty {})),
+        }
     }
 
     async fn record_activity_task_started(
@@ -197,4 +218,41 @@ async fn each_free_slot_goes_to_the_most_urgent_task_of_any_version() {
     }
     // The key of a2 is full after a1, so a2 must not let b or c pass x and y.
     assert_eq!(limited.raise(3, "1").await, ["a1", "x", "y"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn dispatch_waits_for_a_second_scan_too() {
+    let limited = Limited::new();
+    let history = &limited.history;
+    history.is_counting.store(true, Ordering::Relaxed);
+    limited.add("old", "a", 1).await;
+    assert!(!limited.poll("old").await);
+    history.is_counting.store(false, Ordering::Relaxed);
+    assert!(!limited.poll("old").await);
+
+    history.is_counting.store(true, Ordering::Relaxed);
+    history.has_doubt.store(true, Ordering::Relaxed);
+    let began = tokio::time::Instant::now();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    limited.registry.set(self::limited(1, "off"));
+    assert!(limited.poll("old").await);
+    assert!(Duration::from_secs(5) <= began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn tasks_that_end_behind_a_waiting_one_leave_the_backlog() {
+    let limited = Limited::new();
+    for id in ["a", "b", "c"] {
+        limited.add("old", id, 1).await;
+    }
+    let backlog_after_polls = async || {
+        for _ in 0..3 {
+            assert!(!limited.poll("old").await);
+        }
+        let queues = limited.world.matching.engine.all();
+        queues.iter().map(|it| it.backlog_count()).max()
+    };
+    assert_eq!(backlog_after_polls().await, Some(3));
+    limited.history.terminated.lock().push("b".into());
+    assert_eq!(backlog_after_polls().await, Some(2));
 }
