@@ -118,6 +118,26 @@ async fn the_limits_and_the_slots_follow_a_switchover() {
 }
 
 #[tokio::test]
+async fn a_task_that_the_other_cluster_has_started_no_longer_waits() {
+    simulate();
+    let (west, east) = replicating().await;
+    west.limit("--total 1").await;
+    let ids = ["a", "b", "c"];
+    west.order(&ids).await;
+    west.until_slots(0, 3).await;
+    alike(&west, &east, &ids).await;
+    expect(&west, 0, "namespace switchover --to east --max-pause 5s").await;
+    assert_eq!(east.take_payments().await.len(), 1);
+    expect(&east, 0, "namespace switchover --to west --max-pause 5s").await;
+    // The backlog is checked every 30 s, and these polls let that time pass.
+    for _ in 0..4 {
+        assert_eq!(west.poll_payment().await, None);
+    }
+    west.until_slots(1, 2).await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn a_lost_worker_frees_its_slot_although_its_activity_is_paused() {
     simulate();
     let (west, east) = replicating().await;
