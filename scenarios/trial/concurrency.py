@@ -8,6 +8,7 @@ and scenarios/python/requirements.txt. See docs/internals/concurrency-limits.md.
 import argparse
 import asyncio
 import json
+import math
 import os
 import runpy
 import shutil
@@ -22,6 +23,7 @@ from pathlib import Path
 
 from temporalio import activity, workflow
 from temporalio.common import Priority
+from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 if not __package__:
@@ -72,6 +74,14 @@ class Overlap:
         finally:
             del self.running[token]
 
+    @activity.defn
+    async def hold_slot(self, customer: str) -> None:
+        """Never ends. The other attempts are shorter than a takeover, so a cluster could forget them unnoticed."""
+        self.running[object()] = (customer, math.inf)
+        self.attempts += 1
+        self._check()
+        await asyncio.Event().wait()
+
     def _check(self) -> None:
         by_customer = Counter(customer for customer, _ in self.running.values())
         if len(self.running) > LIMIT or max(by_customer.values()) > LIMIT_PER_KEY:
@@ -98,7 +108,7 @@ class Overlap:
         await asyncio.sleep(ONE_WAY_SECONDS)
 
     async def seconds_until_full(self, since: float) -> float:
-        """Waits until attempts that started after `since` use all slots."""
+        """Waits until attempts that started after `since` use all slots but the held one."""
 
         async def is_full() -> bool:
             return self.full_since_start > since
@@ -118,6 +128,15 @@ class Payments:
         workflow.continue_as_new(customer)
 
 
+@workflow.defn
+class LongPayment:
+    @workflow.run
+    async def run(self, customer: str) -> None:
+        await workflow.execute_activity_method(
+            Overlap.hold_slot, customer, start_to_close_timeout=timedelta(days=1), priority=Priority(fairness_key=customer)
+        )
+
+
 class Trial:
     def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment
@@ -133,11 +152,14 @@ class Trial:
         await deployment.active.cli(f"namespace update -n {NAMESPACE} --durability sync")
         await deployment.active.cli(f"task-queue limit -n {NAMESPACE} -t {TASK_QUEUE} --total {LIMIT} --per-key {LIMIT_PER_KEY}")
         client = await deployment.connect(deployment.address, lazy=False)
+        activities = [self.overlap.charge, self.overlap.hold_slot]
+        worker = Worker(client, task_queue=TASK_QUEUE, workflows=[Payments, LongPayment], activities=activities, workflow_runner=UnsandboxedWorkflowRunner())
+        await deployment.stack.enter_async_context(worker)
+        await client.start_workflow(LongPayment.run, "large", id="long", task_queue=TASK_QUEUE)
+        await self.overlap.until_attempts_begin(1)
         for customer, count in CUSTOMERS.items():
             for number in range(count):
                 await client.start_workflow(Payments.run, customer, id=f"{customer}-{number}", task_queue=TASK_QUEUE)
-        worker = Worker(client, task_queue=TASK_QUEUE, workflows=[Payments], activities=[self.overlap.charge], workflow_runner=UnsandboxedWorkflowRunner())
-        await deployment.stack.enter_async_context(worker)
         await self.overlap.seconds_until_full(time.monotonic())
 
     async def shut_down_workers(self, count: int) -> None:
@@ -212,6 +234,8 @@ def main() -> int:
     arguments = parser.parse_args()
     binary = Path(os.environ.get("MERIDIAN_BIN", "target/release/meridian")).resolve()
     require_environment(binary, ["etcd"], arguments.port)
+    # The SDK would log each expected error of a fault to standard output, into the report.
+    Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=None)))
     folder = Path(tempfile.mkdtemp(prefix="meridian-concurrency-"))
     print(f"starting two clusters in {folder}", file=sys.stderr)
     trial = asyncio.run(run(binary, folder, arguments))
