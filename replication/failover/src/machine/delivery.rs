@@ -1,6 +1,7 @@
 //! Sends a stored namespace to another cluster ahead of namespace replication, which polls.
 //!
-//! A handover that replaces the synchronous pair needs that twice while writes are paused.
+//! A handover that replaces the synchronous pair needs that twice while writes are paused. One of a
+//! namespace with concurrency limits needs it once.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use proto_replication::temporal::server::api::adminservice::v1::{
 };
 use replication_peer::remotes::{self, Remotes};
 use tokio::time::sleep;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::peer;
 
@@ -30,6 +31,19 @@ pub(super) async fn send(
     });
     let mut client = peer::client(remotes, cluster)?;
     Ok(client.merge_namespace(request).await?.into_inner())
+}
+
+/// Returns when `target` has the concurrency limits of `stored`. A target derives its activation
+/// from its own record, so it would otherwise dispatch without a limit that was just set.
+pub(super) async fn send_limits(remotes: &Remotes, target: &ClusterName, stored: &Namespace) {
+    if stored.limited_task_queues().is_empty() {
+        return;
+    }
+    // A cluster without this call enforces no limit.
+    let should_retry = |error: Status| error.code() != Code::Unimplemented;
+    while send(remotes, target, stored).await.is_err_and(should_retry) {
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Returns when `cluster` has the failover version and the phase of `stored`.

@@ -10,7 +10,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use namespaces::{
     Namespace,
     rules::{HANDOVER_MAX, NewPair},
@@ -240,10 +240,19 @@ impl Handover {
         })
     }
 
-    async fn drain(&mut self) -> Result<(), Conclusion> {
+    async fn drain(&mut self, paused: &Namespace) -> Result<(), Conclusion> {
         let until = self.write_pause().drain_deadline;
+        let (cluster, to) = (self.cluster.clone(), self.target.to.clone());
+        let limits = async {
+            let sent = timeout_at(until, delivery::send_limits(&cluster.remotes, &to, paused));
+            sent.await.map_err(|_| {
+                Conclusion::refused(format!(
+                    "{to} did not confirm the concurrency limits during the write pause"
+                ))
+            })
+        };
         let drains = self.receivers().into_iter().map(|it| it.drain(until));
-        let evidence = try_join_all(Vec::from_iter(drains)).await?;
+        let (evidence, ()) = try_join(try_join_all(Vec::from_iter(drains)), limits).await?;
         self.progress.report(Step::Drain, evidence.join("; ")).await;
         Ok(())
     }
@@ -342,7 +351,7 @@ impl Actions<HandoverAction> for Handover {
                 barrier::freeze(&self.cluster, &self.namespace, hold, until).await
             }
             HandoverAction::DismissStandby => self.dismiss_standby(row.current()).await,
-            HandoverAction::Drain => self.drain().await,
+            HandoverAction::Drain => self.drain(row.current()).await,
             HandoverAction::Activate => self.activate(row).await,
             HandoverAction::ResumeWrites => self.resume_writes(row).await,
             HandoverAction::Announce => self.announce(row.current()).await,

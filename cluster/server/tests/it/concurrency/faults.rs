@@ -127,6 +127,7 @@ async fn a_task_that_the_other_cluster_has_started_no_longer_waits() {
     west.until_slots(0, 3).await;
     alike(&west, &east, &ids).await;
     expect(&west, 0, "namespace switchover --to east --max-pause 5s").await;
+    // Namespace replication has not delivered the limit yet, so the switchover has to.
     assert_eq!(east.take_payments().await.len(), 1);
     expect(&east, 0, "namespace switchover --to west --max-pause 5s").await;
     // The backlog is checked every 30 s, and these polls let that time pass.
